@@ -4,7 +4,7 @@
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
 //! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `intakes` (restores from outside), `backups`, `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `attachments`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
-//! `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
+//! `port` (for [`crate::regions`]), `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
 
 mod attachments;
 mod backups;
@@ -29,6 +29,7 @@ mod nodes;
 mod operator;
 mod outages;
 mod outlet;
+pub(crate) mod port;
 mod rollbacks;
 mod schedules;
 mod settling;
@@ -298,6 +299,7 @@ pub struct Simulation {
     reader: images::Reader,
     workers: intakes::Workers,
     backups: backups::Backups,
+    port: port::Port,
     settling: Option<Settling>,
     /// Where nothing befalls anybody.
     well_sites: [bool; 2],
@@ -344,6 +346,7 @@ impl Simulation {
             originals: Vec::new(),
             clients,
             attachments: attachments::Attachments::default(),
+            port: port::Port::default(),
             settling: None,
             well_sites,
             checkers,
@@ -381,17 +384,7 @@ impl Simulation {
     /// The first broken rule.
     pub fn run(mut self) -> Result<Summary, Failure> {
         while self.failure.is_none() && !self.finished {
-            let Some(event) = self.schedule.pop() else {
-                self.fail("liveness", "nothing is to happen any more".into());
-                break;
-            };
-            self.summary.events += 1;
-            if self.summary.events > EVENTS_MAX {
-                self.fail("liveness", "it goes round in circles".into());
-            }
-            self.timeline.mix(self.schedule.now());
-            self.take(event);
-            self.end_after_fork();
+            self.step();
         }
         if self.failure.is_none()
             && let Err((rule, what)) = self.checkers.at_the_end()
@@ -414,6 +407,21 @@ impl Simulation {
                 lines: self.timeline.lines(),
             }),
         }
+    }
+
+    /// Takes the next event.
+    pub(crate) fn step(&mut self) {
+        let Some(event) = self.schedule.pop() else {
+            self.fail("liveness", "nothing is to happen any more".into());
+            return;
+        };
+        self.summary.events += 1;
+        if self.summary.events > EVENTS_MAX {
+            self.fail("liveness", "it goes round in circles".into());
+        }
+        self.timeline.mix(self.schedule.now());
+        self.take(event);
+        self.end_after_fork();
     }
 
     fn take(&mut self, event: Event) {

@@ -120,6 +120,8 @@ struct Member {
 
 /// The members and everything between them.
 pub struct Group {
+    /// The id with which it forms.
+    pub cluster_id: u64,
     plan: GroupPlan,
     random: Random,
     schedule: Schedule<Event>,
@@ -187,6 +189,7 @@ impl Group {
         schedule.after(LOOK, Event::Look);
         schedule.after(1, Event::Sessions);
         Group {
+            cluster_id: forming::CLUSTER_ID,
             plan,
             random,
             schedule,
@@ -420,6 +423,23 @@ impl Group {
         self.begin(index, token, |process| {
             process.propose(token, command, within)
         })
+    }
+
+    /// The same with the caller's id and cause. It may be a repeat, so its answer is not checked against the time of this call.
+    pub fn propose_request(
+        &mut self,
+        index: usize,
+        token: u64,
+        request: isthmus_catalog::Request,
+        within: Duration,
+    ) -> bool {
+        let member = &self.members[index];
+        let process = member.process.as_ref().filter(|_| !member.is_paused);
+        let is_asked = process.is_some_and(|it| it.propose_request(token, request, within));
+        if is_asked {
+            self.run(index);
+        }
+        is_asked
     }
 
     /// Reads at a member, linearizably; the end comes as an output. Whether kvdb is there to be asked.

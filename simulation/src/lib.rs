@@ -11,7 +11,7 @@
 //! always, since the operator's word that all others are off is true here. Not in it: nodes without a store, nodes that leave the cluster or come to it.
 //!
 //! Reading order: [`scenario`] (what a seed decides), [`cluster`] (the simulated world and its loop), [`group`] (kvdb), `operation` (what a client asked for), [`content`] (how a sector tells who
-//! wrote it), [`checkers`] (what must hold), [`timeline`] (what is left for people to read).
+//! wrote it), [`checkers`] (what must hold), [`timeline`] (what is left for people to read), [`regions`] (two clusters, with the workers of far copies and backups).
 
 pub mod checkers;
 pub mod clock;
@@ -19,6 +19,7 @@ pub mod cluster;
 pub mod content;
 pub mod group;
 mod operation;
+pub mod regions;
 pub mod scenario;
 pub mod schedule;
 pub mod shrink;

@@ -4,6 +4,7 @@ mod commands {
     pub mod child;
     pub mod failures;
     pub mod mutations;
+    pub mod regions;
     pub mod run;
     pub mod search;
     pub mod speed;
@@ -11,7 +12,7 @@ mod commands {
 }
 
 use clap::{Parser, Subcommand};
-use commands::{mutations, run, search, speed, sweep};
+use commands::{mutations, regions, run, search, speed, sweep};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -49,6 +50,8 @@ enum Command {
     Search(search::Options),
     /// Runs consecutive seeds over all families of scenarios, and lists those that fail.
     Sweep(sweep::Options),
+    /// Runs two clusters with far copies and backups, and lists the seeds that break each rule.
+    Regions(regions::Options),
     /// Runs a transcript: the scenario in a file, as `search` and `run --write` leave it.
     Replay {
         /// The file.
@@ -88,6 +91,7 @@ fn main() -> ExitCode {
         } => run::write(seed, run::style(snapshots, streams), prompt, &file),
         Command::Search(options) => search::search(&options),
         Command::Sweep(options) => sweep::sweep(&options),
+        Command::Regions(options) => regions::regions(&options),
         Command::Replay { file, manner } => run::replay(&file, &manner),
         Command::Mutations(options) => mutations::mutations(&options),
         Command::Speed { seeds } => speed::speed(seeds),

@@ -138,6 +138,18 @@ pub struct World {
     /// The machines of a run with one lasting failure, which I19 is checked against.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout: Option<Layout>,
+    /// Set for one of the two clusters of [`crate::regions`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<Region>,
+}
+
+/// What tells a cluster from its peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Region {
+    /// Its id.
+    pub cluster_id: u64,
+    /// How far its wall clocks are ahead of [`crate::clock::wall_ms`].
+    pub clock_ahead_ms: i64,
 }
 
 /// What the cluster's `[failover]` says, where its policy is `automatic`.

@@ -2,7 +2,6 @@
 
 use super::kvdb::Leader;
 use super::{Event, Simulation};
-use crate::clock::wall_ms;
 use crate::schedule::MILLISECOND;
 use isthmus_catalog::{Catalog, Command, DomainCommand};
 use isthmus_control::{Agenda, Findings, Policy, Settings, Topic, Turn, View};
@@ -82,7 +81,7 @@ impl Simulation {
                 roster: None,
                 reports: &reports,
                 now: leader.now,
-                now_ms: wall_ms(self.schedule.now()),
+                now_ms: self.wall_ms(),
             };
             let findings = control.agenda.look(*turn, &view);
             match turn.topic {

@@ -1,12 +1,11 @@
 //! The operator deletes volumes that are kept for a while, and undeletes them.
 //!
-//! What must hold: a deleted volume is not erased before its time unless a replica is broken, and a volume with clients never passes for idle.
+//! What must hold: a deleted volume is not erased before its time unless a replica is broken or its disk nearly full, and a volume with clients never passes for idle.
 //! An undeleted volume gets no excuse, so the checkers of reads require all its acknowledged data.
 
 use super::Simulation;
 use super::node::index_of;
 use super::settling::Awaited;
-use crate::clock::wall_ms;
 use isthmus_advice::deleted;
 use isthmus_catalog::{Catalog, Command, JobKind, VolumeCommand};
 use isthmus_control::{Findings, View};
@@ -72,9 +71,9 @@ impl Simulation {
         }
     }
 
-    /// Checks what the controller of deletions is about to erase. No simulated node reports a shortage of room.
+    /// Checks what the controller of deletions is about to erase. Only the nodes of `regions` report a shortage of room.
     pub(super) fn check_purges(&mut self, view: &View<'_>, findings: &Findings) {
-        let now_ms = wall_ms(self.schedule.now());
+        let now_ms = self.wall_ms();
         let is_broken = |volume: VolumeId| {
             let mut replicas = view
                 .reports
@@ -82,12 +81,18 @@ impl Simulation {
                 .flat_map(|it| it.replicas.get(&volume));
             replicas.any(|it| it.is_broken)
         };
+        let is_in_the_way = |volume: &VolumeId| {
+            let mut holders = view.catalog.volumes[volume].replicas.iter();
+            holders.any(|node| view.reports.get(node).is_some_and(|it| it.is_short_of_room))
+        };
         for (command, _) in &findings.commands {
             let Command::Volume(VolumeCommand::Purge { volumes }) = command else {
                 continue;
             };
             let mut early = view.catalog.volumes.deleted();
-            let early = early.find(|(id, it)| volumes.contains(id) && it.until_ms > now_ms);
+            let early = early.find(|(id, it)| {
+                volumes.contains(id) && it.until_ms > now_ms && !is_in_the_way(id)
+            });
             if let Some((volume, deletion)) = early
                 && !volumes.iter().any(|id| is_broken(*id))
             {

@@ -2,7 +2,6 @@
 
 use super::node::id_of;
 use super::{NAMES, Simulation};
-use crate::clock::wall_ms;
 use isthmus_advice::facts::Facts;
 use isthmus_advice::observation::{self, Observation, Observations};
 use isthmus_advice::snapshots::held::{HeldImage, Holdings};
@@ -24,7 +23,7 @@ impl Simulation {
     }
 
     /// The facts for `status` at a member: confirmed if it reaches a majority, else by its own catalog.
-    pub(super) fn facts(&self, asker: usize) -> Facts {
+    pub(crate) fn facts(&self, asker: usize) -> Facts {
         match self.reaches_majority(asker) {
             true => self.confirmed_facts(asker, self.kvdb.catalog()),
             false => Facts {
@@ -43,7 +42,7 @@ impl Simulation {
             observations: self.observe(asker, Detail::Replicas),
             kvdb: self.kvdb_view(asker),
             this_node: id_of(asker),
-            now_ms: wall_ms(self.schedule.now()),
+            now_ms: self.wall_ms(),
         }
     }
 
@@ -64,13 +63,13 @@ impl Simulation {
         answers.collect()
     }
 
-    fn observe(&self, asker: usize, detail: Detail) -> Observations {
+    pub(crate) fn observe(&self, asker: usize, detail: Detail) -> Observations {
         let observations = (0..self.scenario.world.nodes()).map(|member| {
             let answers = self.can_ask(asker, member);
             let observation = Observation {
                 answers,
                 runtime: answers.then(|| self.telemetry(member, detail)),
-                heard_at_ms: answers.then(|| wall_ms(self.schedule.now())),
+                heard_at_ms: answers.then(|| self.wall_ms()),
                 ..Observation::default()
             };
             (id_of(member), observation)
@@ -90,10 +89,10 @@ impl Simulation {
             },
             ..LinkRuntime::default()
         });
-        NodeTelemetry {
+        let mut telemetry = NodeTelemetry {
             node: id_of(member).0,
             name: NAMES[member].to_owned(),
-            observed_at_ms: wall_ms(self.schedule.now()),
+            observed_at_ms: self.wall_ms(),
             volumes: match detail {
                 Detail::Replicas => self.replicas_of(member),
                 _ => Vec::new(),
@@ -108,7 +107,9 @@ impl Simulation {
             store_bytes_total: Some(DISK_BYTES),
             store_bytes_free: Some(DISK_BYTES),
             ..self.process_of(member)
-        }
+        };
+        self.port.complete(member, &mut telemetry);
+        telemetry
     }
 
     fn replicas_of(&self, member: usize) -> Vec<VolumeRuntime> {
@@ -118,7 +119,7 @@ impl Simulation {
         };
         let now = Moment {
             time: node.clock.at(self.schedule.now()),
-            wall_ms: wall_ms(self.schedule.now()),
+            wall_ms: self.wall_ms(),
         };
         let open = host.status(now.time).into_iter();
         let open = open.map(|status| replica::runtime(&status, node.id, &node.known, now));

@@ -97,6 +97,11 @@ impl Kvdb {
         self.replicated.is_none()
     }
 
+    /// All versions, oldest first.
+    pub fn versions(&self) -> &[Arc<Catalog>] {
+        &self.versions
+    }
+
     /// The newest version.
     pub fn catalog(&self) -> &Arc<Catalog> {
         self.versions.last().expect("there is a first version")
@@ -191,11 +196,16 @@ impl Simulation {
     }
 
     fn committed(&mut self, before: &Catalog, after: &Catalog) {
-        self.follow_snapshots(before, after);
-        self.follow_half_restores(before, after);
+        // The checkers of `regions` know the content of a region's snapshots and restores.
+        if !self.is_region() {
+            self.follow_snapshots(before, after);
+            self.follow_half_restores(before, after);
+        }
         self.follow_rollbacks(before, after);
         self.follow_deletions(before, after);
-        self.follow_schedule(before, after);
+        if !self.is_region() {
+            self.follow_schedule(before, after);
+        }
         self.follow_upkeep(before, after);
         self.follow_jobs(before, after);
         self.follow_backups(after);

@@ -358,6 +358,7 @@ impl Simulation {
         node.sessions.clear();
         self.stop_member(index, power_lost);
         self.reader.lose_node(index);
+        self.port.lose_node(index);
         self.node_died(index);
     }
 
@@ -674,7 +675,8 @@ impl Simulation {
     fn reply(&mut self, index: usize, number: u64, outcome: Outcome) {
         self.timeline.mix(number);
         self.check_reply(index, number, &outcome);
-        if !self.reader_hears(number, &outcome)
+        if !self.port.hears(number, &outcome)
+            && !self.reader_hears(number, &outcome)
             && !self.worker_hears(number, &outcome)
             && !self.backup_hears(number, &outcome)
         {
@@ -689,10 +691,14 @@ impl Simulation {
         self.look_at_starvation();
         self.look_at_hangs();
         self.look_at_outage();
-        self.look_at_verdict(self.schedule.now() / LOOK);
+        if !self.is_region() {
+            self.look_at_verdict(self.schedule.now() / LOOK);
+        }
         for index in self.nodes.indexes() {
             self.send_marks(index);
-            self.look_at_images(index);
+            if !self.is_region() {
+                self.look_at_images(index);
+            }
             self.check_standing(index);
             if let Err((rule, what)) = self.check_node(index) {
                 let id = self.nodes[index].id;
@@ -725,6 +731,10 @@ impl Simulation {
                     .epoch_is_durable(id, incarnation, *volume, epoch)
                     .map_err(|what| ("progress", what))?;
             }
+        }
+        // The bounds follow from the scenario's volumes, and a region has none.
+        if self.scenario.world.region.is_some() {
+            return Ok(());
         }
         // A volume that was deleted while the disk was read-only leaves its files until the node is started again (seed 795375490046).
         let named = |path: &str| {

@@ -33,7 +33,7 @@ impl Simulation {
             id_of(WORKER),
             Observation {
                 answers: true,
-                heard_at_ms: Some(crate::clock::wall_ms(self.schedule.now())),
+                heard_at_ms: Some(self.wall_ms()),
                 runtime,
                 ..Observation::default()
             },

@@ -3,7 +3,6 @@
 use super::Simulation;
 use super::settling::Awaited;
 use crate::checkers::schedules::Rules;
-use crate::clock::wall_ms;
 use crate::scenario::SchedulePlan;
 use isthmus_advice::schedules::plan;
 use isthmus_api::schedules as api;
@@ -27,7 +26,7 @@ impl Simulation {
             },
             ..api::SchedulePlan::default()
         };
-        let now_ms = wall_ms(self.schedule.now());
+        let now_ms = self.wall_ms();
         let checked = plan::checked(request, self.kvdb.catalog(), now_ms);
         // The checker knows one plan, so a repeat is the only other request.
         if let Some(plan) = self.unless_refused(checked)
@@ -61,13 +60,14 @@ impl Simulation {
         let Some(record) = after.schedules.get(NAME) else {
             return;
         };
+        let now_ms = self.wall_ms();
         let (checker, mut checked) = (&mut self.checkers.schedules, Ok(()));
         for (id, snapshot) in after.snapshots_by(NAME) {
             let old = before.snapshots.get(&id);
             // A group that is cut again gets a new id, within the same run.
             let is_new = old.is_none() && snapshot.state == SnapshotState::Cutting { attempt: 0 };
             if let Some(run) = record.runs.back().filter(|_| is_new) {
-                checked = checked.and(checker.runs(run.due_ms, wall_ms(self.schedule.now())));
+                checked = checked.and(checker.runs(run.due_ms, now_ms));
             }
             if snapshot.is_ready() && old.is_none_or(|it| !it.is_ready()) {
                 checker.is_ready(id, snapshot.created_ms);

@@ -104,6 +104,10 @@ impl Simulation {
                     .after(self.random.below(SECOND), Event::Start(index));
             }
         }
+        // `regions` has its own way to end a run.
+        if self.is_region() {
+            return;
+        }
         let inspections = self.plan_inspections();
         let stage = match self.scenario.has_snapshots() {
             true => Stage::Inspecting,

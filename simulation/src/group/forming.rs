@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// How long forming may take.
 const FORMING_TIME_MAX: u64 = 60 * SECOND;
+/// The id of a cluster that has no peer.
+pub const CLUSTER_ID: u64 = 7;
 /// One in each domain, while all are active.
 pub const VOTERS: usize = 3;
 
@@ -47,6 +49,7 @@ pub fn formation(members: usize) -> Formation {
         (NodeId(index as u32 + 1), record)
     };
     Formation {
+        cluster_id: CLUSTER_ID,
         domains: [
             domain(1, "site-a", DomainRole::Data),
             domain(2, "site-b", DomainRole::Data),
@@ -65,7 +68,10 @@ impl Group {
     pub fn form(&mut self, incarnations: &[Incarnation], starts: &[u64]) -> Result<(), String> {
         let members = self.members.len();
         for index in 0..members {
-            let formation = (index == 0).then(|| formation(members));
+            let formation = (index == 0).then(|| Formation {
+                cluster_id: self.cluster_id,
+                ..formation(members)
+            });
             self.start(index, incarnations[index], starts[index], formation);
         }
         self.until("all are members", |group| {

@@ -91,6 +91,8 @@ type Sayings = Arc<Mutex<Vec<Said>>>;
 /// What the first node of a new cluster forms it of.
 #[derive(Clone, Debug)]
 pub struct Formation {
+    /// The cluster's id.
+    pub cluster_id: u64,
     /// The domains.
     pub domains: BTreeMap<DomainId, DomainRecord>,
     /// The nodes.
@@ -305,6 +307,19 @@ impl Process {
         true
     }
 
+    /// The same with the caller's id and cause.
+    pub fn propose_request(&self, token: u64, request: Request, within: Duration) -> bool {
+        let Some(Up { kvdb, .. }) = self.up.lock().clone() else {
+            return false;
+        };
+        let (sayings, id) = (Arc::clone(&self.sayings), request.id);
+        self.executor.spawn(async move {
+            let result = kvdb.propose_request(request, within).await;
+            sayings.lock().push(Said::Proposed { token, id, result });
+        });
+        true
+    }
+
     /// Asks for a linearizable read, as a host does.
     pub fn confirm(&self, token: u64, within: Duration) -> bool {
         let Some(Up { detour, .. }) = self.up.lock().clone() else {
@@ -400,11 +415,16 @@ async fn join(
     if let Some(finding) = up.objection() {
         return sayings.lock().push(Said::WentBack(finding));
     }
-    if let Some(Formation { domains, nodes }) = formation {
+    if let Some(Formation {
+        cluster_id,
+        domains,
+        nodes,
+    }) = formation
+    {
         loop {
             let (domains, nodes) = (domains.clone(), nodes.clone());
             let formed = kvdb
-                .form("simulated".to_owned(), 7, domains, nodes, cause())
+                .form("simulated".to_owned(), cluster_id, domains, nodes, cause())
                 .await;
             if formed.is_ok() {
                 break;

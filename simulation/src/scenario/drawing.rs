@@ -330,6 +330,7 @@ fn draw_world(random: &mut Random) -> World {
         planners_refuse: false,
         link_kib_per_second: None,
         layout: None,
+        region: None,
     }
 }
 

@@ -6,6 +6,7 @@ mod far;
 mod group;
 #[path = "../../../tests/src/length.rs"]
 mod length;
+mod regions;
 mod scale;
 mod searches;
 mod seeds;

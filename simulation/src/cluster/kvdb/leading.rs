@@ -69,7 +69,7 @@ impl Simulation {
     }
 
     /// Whether a linearizable read at this member would succeed now.
-    pub(in super::super) fn reaches_majority(&self, member: usize) -> bool {
+    pub(crate) fn reaches_majority(&self, member: usize) -> bool {
         let Some(leader) = self.leader().filter(|_| self.is_running(member)) else {
             return false;
         };
@@ -116,7 +116,7 @@ impl Simulation {
     }
 
     /// Whether a member answers another one's questions.
-    pub(in super::super) fn can_ask(&self, asker: usize, member: usize) -> bool {
+    pub(crate) fn can_ask(&self, asker: usize, member: usize) -> bool {
         match &self.kvdb.replicated {
             Some(kvdb) => asker == member || kvdb.group.can_ask(asker, member),
             None => self
@@ -171,7 +171,7 @@ impl Simulation {
     }
 
     /// Those to which a member believes to have a session.
-    pub(in super::super) fn peers_of(&self, member: usize) -> BTreeSet<NodeId> {
+    pub(crate) fn peers_of(&self, member: usize) -> BTreeSet<NodeId> {
         match (&self.kvdb.replicated, self.nodes.get(member)) {
             (Some(kvdb), _) => kvdb.group.sessions_of(member).map(id_of).collect(),
             (None, Some(node)) => {

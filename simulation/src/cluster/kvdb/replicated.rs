@@ -11,7 +11,7 @@ use crate::group::forming::VOTERS;
 use crate::group::{Group, GroupPlan, MEMBERS_MAX, Output, WiresPlan};
 use crate::scenario::{Scenario, VersionsPlan, WITNESS};
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
-use isthmus_catalog::{Answer, Catalog, Command, DomainCommand};
+use isthmus_catalog::{Answer, Catalog, Command, DomainCommand, Request};
 use isthmus_control::Turn;
 use isthmus_engine::{Incarnation, Proposal, Time, VolumeId};
 use isthmus_journal::Shape;
@@ -57,6 +57,8 @@ pub(super) enum Asked {
     Leader,
     /// A controller.
     Control(Turn),
+    /// A task outside the cluster, by its request's number.
+    Port(u64),
     /// Marks need no answer.
     Nobody,
 }
@@ -130,6 +132,9 @@ impl Replicated {
         let mut random = Random::new(nodes[0].store.incarnation.0);
         let seed = random.next_u64();
         let mut group = Group::new(seed, plan(scenario, &mut random));
+        if let Some(region) = scenario.world.region {
+            group.cluster_id = region.cluster_id;
+        }
         let members = 0..scenario.world.nodes();
         let of = |member| {
             nodes
@@ -223,7 +228,7 @@ impl Replicated {
         self.tokens += 1;
         if matches!(
             asked,
-            Asked::Proposal { .. } | Asked::Command | Asked::Control(_)
+            Asked::Proposal { .. } | Asked::Command | Asked::Control(_) | Asked::Port(_)
         ) {
             self.in_doubt.retain(|_, until| *until > now);
             self.in_doubt.insert(self.tokens, now + DOUBT);
@@ -377,6 +382,7 @@ impl Simulation {
                         self.send_to(node, delay, Input::Answer { volume, done });
                     }
                     Some(Asked::Control(turn)) => self.schedule.after(1, Happening::Answered(turn)),
+                    Some(Asked::Port(number)) => self.port.proposed(number, result),
                     _ => {}
                 }
             }
@@ -400,6 +406,10 @@ impl Simulation {
                             // After the answer, as the host's thread does.
                             self.confirm_at_group(node);
                         }
+                    }
+                    Some(Asked::Port(number)) => {
+                        replicated.in_doubt.remove(&token);
+                        self.port.confirmed(number, result);
                     }
                     Some(Asked::Leader) => {
                         replicated.leader_asked = None;
@@ -438,6 +448,7 @@ impl Simulation {
             return;
         }
         replicated.told[member] = catalog.revision;
+        self.port.applied(member, &catalog);
         node.registered = true;
         let delay = self.random.below(MILLISECOND);
         node.version_arrives = (node.version_arrives + 1).max(self.schedule.now() + delay);
@@ -486,11 +497,48 @@ impl Simulation {
     }
 
     pub(super) fn propose_at(&mut self, member: usize, asked: Asked, command: Command) -> bool {
-        let now = self.schedule.now();
         let within = Duration::from_nanos(PATIENCE);
+        if self.is_region() {
+            let request = self.dated(command);
+            return self.propose_by(asked, |group, token| {
+                group.propose_request(member, token, request, within)
+            });
+        }
+        self.propose_by(asked, |group, token| {
+            group.propose(member, token, command, within)
+        })
+    }
+
+    /// Proposes for the port's request with this number. Returns whether kvdb runs at that member.
+    pub(in super::super) fn propose_for_port(
+        &mut self,
+        member: usize,
+        number: u64,
+        request: Request,
+        within: Duration,
+    ) -> bool {
+        self.propose_by(Asked::Port(number), |group, token| {
+            group.propose_request(member, token, request, within)
+        })
+    }
+
+    /// The same for a linearizable read.
+    pub(in super::super) fn confirm_for_port(
+        &mut self,
+        member: usize,
+        number: u64,
+        within: Duration,
+    ) -> bool {
+        self.propose_by(Asked::Port(number), |group, token| {
+            group.confirm(member, token, within)
+        })
+    }
+
+    fn propose_by(&mut self, asked: Asked, ask: impl FnOnce(&mut Group, u64) -> bool) -> bool {
+        let now = self.schedule.now();
         let is_asked = self.with_group(|replicated| {
             let token = replicated.token(asked, now);
-            let is_asked = replicated.group.propose(member, token, command, within);
+            let is_asked = ask(&mut replicated.group, token);
             if !is_asked {
                 replicated.asked.remove(&token);
                 replicated.in_doubt.remove(&token);
@@ -537,7 +585,11 @@ impl Simulation {
             replicated.group.stop(index, power_lost);
             let waits = |asked: &Asked| match asked {
                 Asked::Proposal { node, .. } | Asked::Confirm { node, .. } => *node == index,
-                Asked::Command | Asked::Leader | Asked::Control(_) | Asked::Nobody => false,
+                Asked::Command
+                | Asked::Leader
+                | Asked::Control(_)
+                | Asked::Port(_)
+                | Asked::Nobody => false,
             };
             replicated.asked.retain(|_, asked| !waits(asked));
         });

@@ -1,4 +1,4 @@
-//! Stands in for the node that begins a transfer, and for the transfer's worker (`node/src/far`).
+//! Stands in for the node that begins a transfer, and for the transfer's worker (`transfer/workers/src/far`).
 
 use super::cluster::{BLOCKS_MAX, Content};
 use super::operator::Trouble;

@@ -1,0 +1,51 @@
+//! Two whole clusters on one clock, a link between them, and an object store. Each data node runs the real workers
+//! ([`isthmusd_workers`]), so far copies, backups, restores, keep rules and prunes move real bytes.
+//!
+//! Each cluster is a [`crate::Simulation`] with the faults and commands of a drawn scenario, but without that scenario's volumes and clients.
+//! The operator, the applications and the checkers are tasks. Like the workers, they reach the clusters through `world::Handle`.
+//!
+//! A broken rule of this module does not end a run, so a known fault does not hide others.
+//!
+//! Replaced: HTTP, TLS, the S3 protocol, and the admin API's handlers, whose planners the operator calls. Not drawn: attachments and
+//! publications, mixed versions, a rollback of all nodes, clocks that drift beyond their bound, exports and imports.
+//!
+//! Reading order: [`plan`] (what a seed decides), `world` (the loop), `process` and `seams` (a node's workers), `link`, `bucket`,
+//! `operator`, `application`, `content`, `checkers`, `settling`.
+
+mod application;
+mod bucket;
+mod checkers;
+mod content;
+mod link;
+mod operator;
+pub mod plan;
+mod process;
+mod seams;
+mod settling;
+mod world;
+
+pub use checkers::{Findings, Rule, Sight};
+
+use crate::timeline::Recording;
+use plan::Plan;
+
+/// How a run has ended.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// What the checkers have seen.
+    pub findings: Findings,
+    /// The hash of everything that happened.
+    pub hash: u64,
+    /// Simulated nanoseconds.
+    pub nanoseconds: u64,
+}
+
+/// Runs a plan. `recording` is for the two clusters together, and `of_clusters` for the events inside each.
+#[must_use]
+pub fn run(plan: Plan, recording: Recording, of_clusters: Recording) -> Outcome {
+    let world = world::World::new(plan, recording, of_clusters);
+    world.spawn(operator::run);
+    world.spawn(application::run);
+    world.spawn(checkers::watch);
+    world.run()
+}

@@ -1,0 +1,154 @@
+//! Once the source is lost, the received points are all that is left. So each must equal what was cut, must not go into the copy of another
+//! volume (I21), and must stay until newer ones replace it (I22).
+
+use super::images::{self, Image};
+use super::{Commit, Rule, Sight};
+use crate::regions::content::difference;
+use crate::regions::world::{ENDS, World};
+use isthmus_catalog::{PointId, PointRecord, ProtectionRecord, Role};
+use isthmus_engine::VolumeId;
+use std::collections::BTreeMap;
+
+/// An installation, and a volume there.
+type Volume = (usize, VolumeId);
+
+#[derive(Default)]
+pub struct Points {
+    /// The images that were cut, by point and by their volume's id at that end.
+    cut: BTreeMap<(PointId, VolumeId), Image>,
+    /// For each copy, the volume that its data was first written to.
+    originals: BTreeMap<Volume, Volume>,
+}
+
+impl Points {
+    fn original(&self, image: Image) -> Volume {
+        let volume = (image.installation, image.volume);
+        self.originals.get(&volume).copied().unwrap_or(volume)
+    }
+}
+
+impl World {
+    pub(super) fn follow_points(&mut self, commit: Commit<'_>) {
+        let installation = self.ends[commit.end].installation;
+        // A forced generation may give a volume's id out again.
+        (self.checkers.points.originals)
+            .retain(|(of, id), _| *of != installation || commit.after.volumes.contains_key(id));
+        let Some([before, after]) = commit.protections().filter(|_| !commit.is_forced()) else {
+            return;
+        };
+        for point in commit
+            .after
+            .points(after)
+            .filter(|it| !before.points.contains(it))
+        {
+            for image in self.images_of(commit.end, commit.after, point.snapshot) {
+                match point.received_ms {
+                    Some(_) => self.check_received(commit, point, image),
+                    None => {
+                        self.checkers
+                            .points
+                            .cut
+                            .insert((point.id, image.volume), image);
+                        self.record_image(image);
+                    }
+                }
+            }
+        }
+        if let (Role::FailingOver { point, .. }, Role::Source) =
+            (before.standing.role, after.standing.role)
+            && let Some(point) = commit
+                .before
+                .points(before)
+                .rfind(|it| it.id.number == point)
+        {
+            for volume in commit.after.volumes_of_point(after, point) {
+                let cut = self.cut_for(commit, point, volume);
+                let content = cut.and_then(|it| self.checkers.images.get(&it));
+                (self.checkers.expectations).promise(
+                    (commit.end, volume),
+                    content,
+                    (Rule::FailoverContent, Sight::Failover),
+                );
+            }
+        }
+        self.check_deletions(commit, [before, after]);
+    }
+
+    /// The image that a volume's part of a point was copied from.
+    fn cut_for(&self, commit: Commit<'_>, point: PointRecord, volume: VolumeId) -> Option<Image> {
+        let original = VolumeId(commit.after.provenance(point.snapshot, volume).volume_id);
+        self.checkers.points.cut.get(&(point.id, original)).copied()
+    }
+
+    fn check_received(&mut self, commit: Commit<'_>, point: PointRecord, copy: Image) {
+        let Some(cut) = self.cut_for(commit, point, copy.volume) else {
+            return;
+        };
+        let points = &mut self.checkers.points;
+        let has_own = (points.cut.values())
+            .any(|it| (it.installation, it.volume) == (copy.installation, copy.volume));
+        let (original, own) = (points.original(cut), points.original(copy));
+        let earlier = points
+            .originals
+            .insert((copy.installation, copy.volume), original)
+            .or(has_own.then_some(own));
+        let place = format!(
+            "{}: point {} of {}",
+            ENDS[copy.end], point.id.number, copy.volume
+        );
+        if earlier.is_some_and(|it| it != original) {
+            self.violate(
+                Rule::Identity,
+                format!(
+                    "{place} is of the volume {original:?}, and has overwritten the copy of {own:?}"
+                ),
+            );
+        }
+        self.spawn(|world| async move {
+            let Some(found) = images::read(&world, copy).await else {
+                return;
+            };
+            let compared = world.with(move |world| {
+                let difference = difference(world.checkers.images.get(&cut)?, &found);
+                world.saw(Sight::Point);
+                difference.map(|it| world.violate(Rule::PointContent, format!("{place}: {it}")))
+            });
+            compared.await;
+        });
+    }
+
+    fn check_deletions(&mut self, commit: Commit<'_>, [before, after]: [&ProtectionRecord; 2]) {
+        let received = commit
+            .before
+            .points(before)
+            .filter(|it| it.received_ms.is_some());
+        for point in received.filter(|it| commit.after.point(after, it.id).is_none()) {
+            let snapshot = &commit.before.snapshots[&point.snapshot];
+            let is_kept =
+                (commit.after.snapshots.get(&point.snapshot)).is_some_and(|it| !it.is_deleted);
+            // A point goes with the last of its volumes.
+            let has_volumes = (snapshot.members.keys())
+                .any(|it| commit.after.volumes.contains_key(it) && !commit.after.is_deleted(*it));
+            let is_by_hand = self
+                .checkers
+                .deleted_by_hand
+                .contains(&(commit.end, snapshot.name.clone()))
+                || self.ends[commit.end]
+                    .cluster
+                    .was_deleted_by_hand(&snapshot.name);
+            if is_kept || !has_volumes || is_by_hand {
+                continue;
+            }
+            self.saw(Sight::KeepRule);
+            let newer = commit
+                .after
+                .points(after)
+                .filter(|it| it.snapshot > point.snapshot)
+                .count();
+            if newer < self.plan.keep.into() {
+                let (end, number, keep) = (ENDS[commit.end], point.id.number, self.plan.keep);
+                self.violate(Rule::Irreplaceable, format!("{end}: the received point {number} is deleted with {newer} newer ones, and {keep} are to be kept"));
+            }
+        }
+    }
+}
