@@ -146,6 +146,14 @@ impl Session {
         self.stream.set_read_timeout(Some(limit))
     }
 
+    /// Sets how long a request may wait for room in the socket.
+    ///
+    /// # Errors
+    /// The connection failed.
+    pub fn set_send_timeout(&mut self, limit: Duration) -> io::Result<()> {
+        self.stream.set_write_timeout(Some(limit))
+    }
+
     /// Sends a request; `data` for writes only, `bytes` is the length otherwise.
     ///
     /// # Errors

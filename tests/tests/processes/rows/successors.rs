@@ -87,7 +87,7 @@ fn a_dead_client_behind_full_sockets_does_not_keep_its_successor_out() {
     dies.write(0, &[0xaa; BLOCK_BYTES]).expect("it is served");
     cluster.signal(Node::B1, Signal::STOP);
     // The end of its stream then waits behind unread requests, where no node sees it.
-    dies.set_patience(Duration::from_secs(1)).unwrap();
+    dies.set_send_timeout(Duration::from_secs(1)).unwrap();
     let data = [0xaa; BLOCK_BYTES];
     let mut sends = (0..1 << 16).map(|it| dies.send(WRITE, 0, it, 0, BLOCK_BYTES as u32, &data));
     assert!(sends.any(|it| it.is_err()), "the sockets took all writes");
