@@ -33,6 +33,7 @@ mod kubernetes;
 pub mod login;
 mod members;
 mod modify;
+mod openapi;
 mod places;
 pub mod reads;
 mod recovery;

@@ -5,11 +5,12 @@ use crate::context::Api;
 use crate::errors::HttpError;
 use crate::gather::{facts, facts_of_nodes, facts_of_volume};
 use crate::handler::{Call, Handler, Reply};
+use crate::openapi;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use isthmus_advice::facts::Facts;
 use isthmus_advice::{domains, explain, failovers, links, nodes, verdict, volumes};
-use isthmus_api::{LabelList, LatencyList, ObservedVolume, endpoints, openapi};
+use isthmus_api::{LabelList, LatencyList, ObservedVolume, endpoints};
 use std::sync::Arc;
 
 /// Answers endpoints that only show a view of the gathered facts.

@@ -1,10 +1,10 @@
 //! Volumes as block devices of the nodes' machines.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A machine's right to use a volume as a block device.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Attachment {
     /// The attachment's ID. Its client opens the NBD export `VOLUME?attachment=ID`.
     pub id: String,
@@ -19,7 +19,8 @@ pub struct Attachment {
 }
 
 /// Attaches a volume at a node. The node's earlier attachment ends.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AttachVolume {
     /// The node's name.
@@ -45,7 +46,8 @@ pub struct AttachVolume {
 }
 
 /// The first holder of a hand-over will resend no acknowledged write.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ConfirmHandOver {
     /// The id of the second holder's attachment.
@@ -53,7 +55,8 @@ pub struct ConfirmHandOver {
 }
 
 /// The owner of a volume that is attached or published.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Ownership {
     /// `machine/NAME`, `kubernetes/ID`, or `site/NAME` for an orchestrator that is known only by its site.
     pub owner: String,
@@ -66,7 +69,8 @@ pub struct Ownership {
 }
 
 /// Ends an attachment.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DetachVolume {
     /// The attachment's ID.

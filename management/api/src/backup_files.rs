@@ -1,12 +1,12 @@
 //! Text files in a backup, such as an application's Kubernetes objects. They are sent and read in parts.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
 /// The files and labels of a backup, or a part of them.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct BackupFiles {
     /// Shown to viewers in listings; at most 16 KiB, and only in the first part.
@@ -16,7 +16,8 @@ pub struct BackupFiles {
 }
 
 /// Stores one part of a later backup's files in the repository.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct StageFiles {
     /// The ID that the previous part returned; null for the first part.
@@ -26,14 +27,16 @@ pub struct StageFiles {
 }
 
 /// Files that wait for their backup.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StagedFiles {
     /// Names all parts so far.
     pub id: String,
 }
 
 /// Which part of a backup's files to read.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FilesQuery {
     /// The backup's ID, or a unique prefix of it.
     pub backup: String,
@@ -43,7 +46,8 @@ pub struct FilesQuery {
 }
 
 /// One part of a backup's files, as it was staged.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FilesPart {
     /// Its files, without labels. If it repeats the previous part's last path, it continues that file.
     pub part: BackupFiles,

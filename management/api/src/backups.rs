@@ -1,12 +1,12 @@
 //! Backups, and restores from them.
 
 use crate::schedules::SchedulePlan;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// One point in time of one or more volumes, in a repository.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Backup {
     /// Its ID, which is also the ID of its restic snapshot. Any unique prefix of at least 4 characters names it.
     pub id: String,
@@ -46,7 +46,8 @@ pub struct Backup {
 }
 
 /// A volume in a backup.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupVolume {
     /// Its name. restic shows it as the file `/NAME.img`.
     pub name: String,
@@ -61,7 +62,8 @@ pub struct BackupVolume {
 }
 
 /// A schedule in a backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SavedSchedule {
     /// Its name.
     pub name: String,
@@ -72,7 +74,8 @@ pub struct SavedSchedule {
 }
 
 /// The backups in one repository or in all.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupList {
     /// Oldest first.
     pub items: Vec<Backup>,
@@ -85,7 +88,8 @@ pub struct BackupList {
 }
 
 /// Which backups to list.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupsQuery {
     /// Only those in this repository.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,7 +100,8 @@ pub struct BackupsQuery {
 }
 
 /// Where a backup is.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupQuery {
     /// Its repository; without this, all are searched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -110,7 +115,8 @@ pub struct BackupQuery {
 }
 
 /// A volume's newest backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NewestBackup {
     /// The volume's name.
     pub volume: String,
@@ -123,13 +129,14 @@ pub struct NewestBackup {
 }
 
 /// Backs up volumes at one point in time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CreateBackup {
     /// The repository's name.
     pub repository: String,
     /// The volumes' names. Give these, `selector` or `snapshot`.
-    #[schemars(length(max = 256))]
+    #[cfg_attr(feature = "schema", schemars(length(max = 256)))]
     pub volumes: Vec<String>,
     /// Selects the volumes by label, such as `app=shop`.
     pub selector: Option<String>,
@@ -153,7 +160,8 @@ pub struct CreateBackup {
 }
 
 /// Chooses a backup. Without any field, the newest is chosen.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct BackupChoice {
     /// The backup's ID, or a unique prefix of it.
@@ -189,13 +197,14 @@ impl Backup {
 }
 
 /// Restores volumes from one backup. None of them takes clients until all are restored.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RestoreBackup {
     /// Which backup.
     pub backup: BackupChoice,
     /// Which of its volumes, and where to.
-    #[schemars(length(max = 256))]
+    #[cfg_attr(feature = "schema", schemars(length(max = 256)))]
     pub volumes: Vec<RestoredVolume>,
     /// Overwrite volumes that exist, after taking a snapshot of them. Without this, an existing name is refused.
     pub in_place: bool,
@@ -213,7 +222,8 @@ pub struct RestoreBackup {
 }
 
 /// One volume of a restore.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RestoredVolume {
     /// The name of the volume to write.
@@ -226,7 +236,8 @@ pub struct RestoredVolume {
 }
 
 /// A restore from a backup has begun.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupRestoreBegun {
     /// The restore's job.
     pub job: String,

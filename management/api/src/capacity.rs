@@ -1,11 +1,11 @@
 //! The space that is promised, used and free.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The space of one node, or the sum over a site's nodes. Each replica counts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Capacity {
     /// The size of the file systems, as last reported.
     pub size_bytes: u64,
@@ -20,7 +20,8 @@ pub struct Capacity {
 }
 
 /// The space of one data node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeCapacity {
     /// The node's name.
     pub node: String,
@@ -31,7 +32,8 @@ pub struct NodeCapacity {
 }
 
 /// The space of one data site.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SiteCapacity {
     /// The site's domain.
     pub domain: String,
@@ -53,7 +55,8 @@ pub struct SiteCapacity {
 }
 
 /// A site's data at one time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UsageSample {
     /// When it was measured, in ms since 1970.
     pub at_ms: u64,
@@ -62,7 +65,8 @@ pub struct UsageSample {
 }
 
 /// The space of all data sites.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CapacityList {
     /// The sites.
     pub items: Vec<SiteCapacity>,
@@ -71,7 +75,8 @@ pub struct CapacityList {
 }
 
 /// Selects how much is measured.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CapacityQuery {
     /// Do not ask the replicas, which is faster with many volumes. The used and snapshot bytes are then 0.

@@ -1,11 +1,11 @@
 //! What differs between two snapshots of a volume.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// One page of the ranges that were written, zeroed or trimmed between two snapshots.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChangedBlocks {
     /// The volume's name.
     pub volume: String,
@@ -28,7 +28,8 @@ pub struct ChangedBlocks {
 }
 
 /// Whole 4 KiB blocks that changed in the same way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChangedRange {
     /// The first byte.
     pub offset: u64,

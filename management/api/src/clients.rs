@@ -1,11 +1,11 @@
 //! The NBD clients that have a volume open.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// One NBD connection. A program may have several.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NbdClient {
     /// The volume's name.
     pub volume: String,
@@ -27,7 +27,8 @@ pub struct NbdClient {
 }
 
 /// The NBD connections that have a volume open.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NbdClientList {
     /// The connections, by volume and age; at most 4096.
     pub items: Vec<NbdClient>,

@@ -1,10 +1,10 @@
 //! What the scrub finds when it compares replicas, and an operator's answer.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The result of comparing a replica with the other in-sync replicas. Counts start when its node starts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Comparison {
     /// When the last pass ended, in ms since 1970; null if no pass has ended since the node's start or the last resync.
     pub passed_at_ms: Option<u64>,
@@ -21,7 +21,8 @@ pub struct Comparison {
 }
 
 /// A part of a volume.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ByteRange {
     /// Its first byte.
     pub offset: u64,
@@ -42,7 +43,8 @@ impl ByteRange {
 }
 
 /// Chooses the correct replica for the blocks in which a volume's replicas differ.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MendVolume {
     /// The node with the correct replica.

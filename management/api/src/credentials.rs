@@ -1,15 +1,13 @@
 //! Tokens and client certificates, as the cluster knows them: by their digests. The secrets stay with their holders.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
 /// What a caller may do. Each role includes the ones before it.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum AccessRole {
     /// May read.
@@ -21,7 +19,8 @@ pub enum AccessRole {
 }
 
 /// How a credential is presented.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum CredentialKind {
     /// In the header `authorization: Bearer`.
@@ -31,7 +30,8 @@ pub enum CredentialKind {
 }
 
 /// Registers a credential.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateCredential {
     /// The holder's name, as shown in the audit trail.
@@ -50,7 +50,7 @@ pub struct CreateCredential {
     #[serde(default)]
     pub networks: Vec<String>,
     /// How long it is valid: from 1 second to 3650 days.
-    #[schemars(range(min = 1, max = CreateCredential::LIFETIME_SECONDS_MAX))]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = CreateCredential::LIFETIME_SECONDS_MAX)))]
     pub lifetime_seconds: u64,
     /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default)]
@@ -63,7 +63,8 @@ impl CreateCredential {
 }
 
 /// Requests a client certificate from the cluster's authority. It allows nothing until it is registered as a credential.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SignCertificate {
     /// The client's public key, as PEM.
@@ -73,7 +74,8 @@ pub struct SignCertificate {
 }
 
 /// A signed client certificate.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SignedCertificate {
     /// The certificate and its chain, as PEM.
     pub certificate: String,
@@ -82,7 +84,8 @@ pub struct SignedCertificate {
 }
 
 /// Whether a credential is accepted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum CredentialState {
     /// It is accepted.
     Valid,
@@ -93,7 +96,8 @@ pub enum CredentialState {
 }
 
 /// A registered token or certificate.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Credential {
     /// Its holder.
     pub name: String,
@@ -119,7 +123,8 @@ pub struct Credential {
 }
 
 /// Credentials, by holder and age.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CredentialList {
     /// The credentials.
     pub items: Vec<Credential>,
@@ -128,7 +133,8 @@ pub struct CredentialList {
 }
 
 /// The caller's identity, as the answering node sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Identity {
     /// The caller's name, as shown in the audit trail.
     pub who: String,
@@ -148,7 +154,8 @@ pub struct Identity {
 }
 
 /// Where a node serves HTTPS.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ApiEndpoint {
     /// The node's name.
     pub node: String,
@@ -158,7 +165,8 @@ pub struct ApiEndpoint {
 }
 
 /// All nodes, in the order of their ids.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ApiEndpointList {
     /// The nodes.
     pub items: Vec<ApiEndpoint>,

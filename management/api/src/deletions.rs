@@ -1,12 +1,12 @@
 //! Deleted volumes that can still be brought back.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A deleted volume that can still be undeleted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeletedVolume {
     /// The name that it had. Other volumes may have the same name.
     pub name: String,
@@ -29,7 +29,8 @@ pub struct DeletedVolume {
 }
 
 /// All deleted volumes that are kept.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DeletedVolumeList {
     /// In the order in which they were deleted.
     pub items: Vec<DeletedVolume>,
@@ -38,7 +39,8 @@ pub struct DeletedVolumeList {
 }
 
 /// Brings a deleted volume back.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct UndeleteVolume {
     /// The volume's new name; by default, the name that it had.

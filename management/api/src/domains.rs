@@ -1,11 +1,11 @@
 //! Cluster domains: their state, and the updates that change it.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A cluster domain's role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum DomainRole {
     /// Holds replicas.
@@ -15,7 +15,8 @@ pub enum DomainRole {
 }
 
 /// A cluster domain's state. Its nodes serve only while it is `Active`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum DomainState {
     /// Its nodes may hold in-sync replicas and serve.
     Active,
@@ -28,9 +29,8 @@ pub enum DomainState {
 }
 
 /// Whether the replicas of a domain or volume are in sync.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum SyncStatus {
     /// Every replica holds every acknowledged write.
     InSync,
@@ -56,7 +56,8 @@ impl SyncStatus {
 }
 
 /// One cluster domain.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterDomain {
     /// Its name.
     pub name: String,
@@ -77,7 +78,8 @@ pub struct ClusterDomain {
 }
 
 /// All cluster domains, as one node sees them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterDomainsStatus {
     /// The cluster's name.
     pub name: String,
@@ -92,7 +94,8 @@ pub struct ClusterDomainsStatus {
 }
 
 /// The direction of a domain update.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum UpdateAction {
     /// Let the domain serve again.
     Activate,
@@ -101,7 +104,8 @@ pub enum UpdateAction {
 }
 
 /// The progress of a domain update.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum UpdateStatus {
     /// Requested, but not started.
     Pending,
@@ -114,7 +118,8 @@ pub enum UpdateStatus {
 }
 
 /// One activation or deactivation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterDomainUpdate {
     /// Its unique name.
     pub name: String,
@@ -133,7 +138,8 @@ pub struct ClusterDomainUpdate {
 }
 
 /// Domain updates, oldest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterDomainUpdateList {
     /// The updates.
     pub items: Vec<ClusterDomainUpdate>,
@@ -142,7 +148,8 @@ pub struct ClusterDomainUpdateList {
 }
 
 /// Activates or deactivates a cluster domain.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DomainChange {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -157,7 +164,8 @@ pub struct DomainChange {
 }
 
 /// The result of a request to activate or deactivate a domain.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DomainChanged {
     /// The domain's name.
     pub cluster_domain: String,
@@ -170,7 +178,8 @@ pub struct DomainChanged {
 }
 
 /// Moves the primaries of all volumes out of a domain.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DomainRelocate {
     /// The target domain or node; if omitted, any node with an in-sync replica.
@@ -182,7 +191,8 @@ pub struct DomainRelocate {
 }
 
 /// The primaries that are being moved out of a domain.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DomainRelocated {
     /// The domain's name.
     pub cluster_domain: String,

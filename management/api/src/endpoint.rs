@@ -1,6 +1,7 @@
 //! The macro behind the table of [`endpoints`](crate::endpoints), and the types that it expands to.
 
 use crate::credentials::AccessRole;
+#[cfg(feature = "schema")]
 use schemars::{Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -8,6 +9,7 @@ use std::marker::PhantomData;
 use ureq::http::{Method, StatusCode};
 
 /// Produces a type's schema, and adds the schemas that it refers to to the generator.
+#[cfg(feature = "schema")]
 pub type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
 
 /// One row of the table, as data.
@@ -27,10 +29,13 @@ pub struct Operation {
     /// The path's parameters, each with its description.
     pub parameters: &'static [(&'static str, &'static str)],
     /// The query's schema.
+    #[cfg(feature = "schema")]
     pub query: Option<SchemaOf>,
     /// The body's schema.
+    #[cfg(feature = "schema")]
     pub body: Option<SchemaOf>,
     /// The response's schema.
+    #[cfg(feature = "schema")]
     pub response: SchemaOf,
     /// The statuses of success, each with its description.
     pub successes: &'static [(u16, &'static str)],
@@ -191,8 +196,11 @@ macro_rules! endpoints {
                     is_for_peers: endpoints!(@peers $role),
                     doc: &[$($doc),+],
                     parameters: &[$($((stringify!($parameter), $about)),+)?],
+                    #[cfg(feature = "schema")]
                     query: endpoints!(@schema $(<$query as schemars::JsonSchema>::json_schema)?),
+                    #[cfg(feature = "schema")]
                     body: endpoints!(@schema $(schemars::SchemaGenerator::subschema_for::<$body>)?),
+                    #[cfg(feature = "schema")]
                     response: schemars::SchemaGenerator::subschema_for::<$response>,
                     successes: &[$(($success, $success_text)),*],
                     failures: &[$($(($failure, $failure_text)),+)?],

@@ -1,11 +1,11 @@
 //! Moving all replicas off a node.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Begins or joins an evacuation. Below level 3, repeat the request until no move is left.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct EvacuateNode {
     /// Show the plan, and change nothing.
@@ -21,7 +21,8 @@ pub struct EvacuateNode {
 }
 
 /// The progress of one replica's move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum MoveState {
     /// The move can't continue. While one move is blocked, no other starts.
     Blocked,
@@ -36,7 +37,8 @@ pub enum MoveState {
 }
 
 /// The move of one volume's replica.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaMove {
     /// The volume's name.
     pub volume: String,
@@ -58,7 +60,8 @@ pub struct ReplicaMove {
 }
 
 /// The replicas that a node still held at the time of the request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Evacuation {
     /// The node's name.
     pub node: String,

@@ -2,11 +2,11 @@
 
 use crate::links::{LinkChange, LinkState};
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A change made by an operator or a node, or a refused request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Event {
     /// Its position in the order of all changes; increasing.
     pub revision: u64,
@@ -27,7 +27,8 @@ pub struct Event {
 }
 
 /// A state change of a link between two data domains. Only the measuring node remembers it, until it restarts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LinkEvent {
     /// The node that measures it.
     pub from: String,
@@ -39,7 +40,8 @@ pub struct LinkEvent {
 }
 
 /// The kind of an event that a node observed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum SeenKind {
     /// Another node does not answer: it died, or is cut off.
     NodeDown,
@@ -100,7 +102,8 @@ impl SeenKind {
 }
 
 /// Something that happened to a node or volume. Only the observing node remembers it, until it restarts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SeenEvent {
     /// When it happened, in ms since 1970 by the observing node's clock.
     pub at_ms: u64,
@@ -117,7 +120,8 @@ pub struct SeenEvent {
 }
 
 /// Events, oldest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct EventList {
     /// The events.
     pub items: Vec<Event>,

@@ -2,11 +2,11 @@
 
 use crate::events::SeenEvent;
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The kind of a certificate's owner.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum CertificateKind {
     /// A node.
@@ -31,7 +31,8 @@ impl CertificateKind {
 }
 
 /// A certificate that the cluster depends on.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CertificateStatus {
     /// The kind of its owner.
     pub kind: CertificateKind,
@@ -56,7 +57,8 @@ pub struct CertificateStatus {
 }
 
 /// All certificates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CertificateList {
     /// Those of nodes, then of authorities, then of clients.
     pub items: Vec<CertificateStatus>,
@@ -68,7 +70,8 @@ pub struct CertificateList {
 }
 
 /// The step that a rotation has reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RotationStep {
     /// A dry run: nothing has begun.
@@ -86,7 +89,8 @@ pub enum RotationStep {
 }
 
 /// A change of the certificate authority.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Rotation {
     /// The rotation's number, starting at 1.
     pub number: u32,
@@ -109,7 +113,8 @@ pub struct Rotation {
 }
 
 /// A node that a rotation waits for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RotationWait {
     /// The node's name.
     pub node: String,
@@ -121,7 +126,8 @@ pub struct RotationWait {
 
 /// Starts a rotation of the certificate authority.
 // Not `Debug`: it may hold a private key.
-#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RotateAuthority {
     /// The new authority's certificates, as PEM; without them, the cluster creates an authority.
@@ -137,7 +143,8 @@ pub struct RotateAuthority {
 }
 
 /// Ends a rotation's pause, or cancels the rotation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct SteerRotation {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -145,7 +152,8 @@ pub struct SteerRotation {
 }
 
 /// A node's report on its certificates. A key's name is 32 hex digits of the SHA-256 of its public key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CertificateRuntime {
     /// The certificate that the node presents.
     pub own: CertificateStatus,
@@ -166,7 +174,8 @@ pub struct CertificateRuntime {
 }
 
 /// A node's progress in a rotation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RotationRuntime {
     /// The rotation's number.
     pub number: u32,

@@ -1,11 +1,11 @@
 //! Why something is in its state, which rule holds it there, and what would change it.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// An action that changes a state, and its consequence.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Remedy {
     /// A command to run, or an instruction if there is no such command.
     pub command: String,
@@ -14,7 +14,8 @@ pub struct Remedy {
 }
 
 /// Why a volume or a cluster domain is in its state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Explanation {
     /// The explained object, such as `volume db` or `clusterdomain site-a`.
     pub subject: String,

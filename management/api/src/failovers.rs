@@ -1,11 +1,11 @@
 //! Reports of failovers: what the deactivation of a data domain meant for each volume.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The outcome of one deactivation of a data domain.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FailoverReport {
     /// The domain update's name.
     pub name: String,
@@ -32,7 +32,8 @@ pub struct FailoverReport {
 }
 
 /// The outcome of a failover for one volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FailoverVolume {
     /// Its name at that time.
     pub name: String,
@@ -58,7 +59,8 @@ pub struct FailoverVolume {
 }
 
 /// All reports that are kept.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FailoverReportList {
     /// The newest first.
     pub items: Vec<FailoverReport>,

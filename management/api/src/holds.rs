@@ -1,10 +1,10 @@
 //! Holds, which keep snapshots from being deleted.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// One hold on a snapshot.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Hold {
     /// Tells it from the snapshot's other holds.
     pub tag: String,
@@ -17,7 +17,8 @@ pub struct Hold {
 }
 
 /// Places or ends a hold.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ChangeHold {
     /// Tells it from the snapshot's other holds, and is spelled as a volume's name; `keep` by default.
@@ -33,7 +34,8 @@ impl ChangeHold {
 }
 
 /// A snapshot's holds after a change.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotHolds {
     /// The snapshot's name.
     pub name: String,

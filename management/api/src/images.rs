@@ -1,11 +1,11 @@
 //! A replica's snapshots, in sum.
 
 use crate::progress::Progress;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A node's summary of one replica's snapshots.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ImagesRuntime {
     /// The number of snapshots that the replica holds, in whole or in part.

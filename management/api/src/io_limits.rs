@@ -1,12 +1,12 @@
 //! The limits on a volume's I/O.
 
 use crate::size;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The limits on the I/O of all of a volume's clients together.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct IoLimits {
     /// Requests a second; 0 is unlimited.
     pub iops: u64,
@@ -29,7 +29,8 @@ impl fmt::Display for IoLimits {
 }
 
 /// Changes the given limits of a volume. 0 removes one.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct LimitVolume {
     /// Requests a second: 10 to 10,000,000.

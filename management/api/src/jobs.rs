@@ -3,11 +3,11 @@
 use crate::evacuation::ReplicaMove;
 use crate::observed::Observed;
 use crate::progress::Progress;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The kind of a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum JobKind {
     /// Moves all replicas off a node.
@@ -35,7 +35,8 @@ pub enum JobKind {
 }
 
 /// The state of a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum JobState {
     /// The job is at work.
     Running,
@@ -52,7 +53,8 @@ pub enum JobState {
 }
 
 /// A job, running or ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Job {
     /// The job's ID, which is never reused.
     pub id: String,
@@ -96,7 +98,8 @@ pub struct Job {
 }
 
 /// The running jobs, and the last ones that ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JobList {
     /// The jobs, oldest first.
     pub items: Vec<Job>,
@@ -105,7 +108,8 @@ pub struct JobList {
 }
 
 /// One job.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ObservedJob {
     /// The job.
     #[serde(flatten)]
@@ -115,7 +119,8 @@ pub struct ObservedJob {
 }
 
 /// Cancels a job.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CancelJob {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -123,7 +128,8 @@ pub struct CancelJob {
 }
 
 /// Makes a clone independent of its origin.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct FlattenVolume {
     /// Begin even if the copy may not fit. The job fails, and frees its copy, if a disk gets nearly full.

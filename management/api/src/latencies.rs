@@ -1,13 +1,11 @@
 //! How long things took in the last hours. Each node keeps its own in memory, from its start on.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The measured operation.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum LatencyKind {
     /// Clients' writes, at the primary.
@@ -21,7 +19,8 @@ pub enum LatencyKind {
 }
 
 /// An interval of ten seconds, or up to two minutes if it is older. Intervals without measurements have no point.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LatencyPoint {
     /// Its end, in ms since 1970 by the node's clock.
     pub at_ms: u64,
@@ -46,7 +45,8 @@ pub struct LatencyPoint {
 }
 
 /// The latencies of one operation at one node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LatencySeries {
     /// The node's name.
     pub node: String,
@@ -60,7 +60,8 @@ pub struct LatencySeries {
 }
 
 /// The series of the nodes that answer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LatencyList {
     /// By node and kind.
     pub items: Vec<LatencySeries>,

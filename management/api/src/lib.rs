@@ -3,7 +3,8 @@
 //! Times are milliseconds of wall-clock time since 1970 (`*_ms`), for people; sizes are bytes. Whatever can be old says in
 //! [`Observed`] or in an `observed_at_ms` when it was seen, and whatever is wrong says why (`reason`) and what to do (`next`).
 //!
-//! The doc comments of the types become the descriptions in the [`openapi`] document, so they are written for the API's users.
+//! The doc comments of the types become the descriptions in the OpenAPI document, so they are written for the API's users.
+//! Only the feature `schema` compiles its generator; nodes serve the generated file.
 //!
 //! Reading order: [`endpoints`], [`observed`], [`domains`], [`volumes`], [`snapshots`], [`nodes`], [`links`], [`status`], [`verdict`], [`explain`],
 //! [`failovers`], [`events`], [`recovery`], [`evacuation`], [`jobs`], [`schedules`], [`diagnostics`], [`upgrade`], [`caller`], [`credentials`], [`authority`], [`expiry`], [`error`]; how sizes and times are written: [`size`], [`timestamp`].
@@ -39,6 +40,7 @@ pub mod latencies;
 pub mod links;
 pub mod nodes;
 pub mod observed;
+#[cfg(feature = "schema")]
 pub mod openapi;
 mod peers;
 mod problems;

@@ -1,11 +1,11 @@
 //! The links between nodes: how long a round trip takes, how many probes are lost, and what is done about a link that is too slow.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A link's state.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum LinkState {
     /// No probe was answered yet, or neither node reports on the link.
     #[default]
@@ -19,7 +19,8 @@ pub enum LinkState {
 }
 
 /// The action taken when a link is too slow.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkAction {
     /// The link is only reported.
@@ -32,7 +33,8 @@ pub enum LinkAction {
 }
 
 /// The median round trip of a ten-second interval.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RoundTrip {
     /// When the interval ended, in ms since 1970 by the measuring node's clock.
     pub at_ms: u64,
@@ -41,7 +43,8 @@ pub struct RoundTrip {
 }
 
 /// A link changed its state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LinkChange {
     /// When it happened, in ms since 1970 by the measuring node's clock.
     pub at_ms: u64,
@@ -52,7 +55,8 @@ pub struct LinkChange {
 }
 
 /// Why replicas behind a link stay out of the in-sync sets (action `degrade`).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeptOut {
     /// When this began, in ms since 1970 by the measuring node's clock.
     pub since_ms: u64,
@@ -76,7 +80,8 @@ impl KeptOut {
 }
 
 /// What is wrong with one path of a link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum PathFaultKind {
     /// TCP connections do not open, or carry nothing.
@@ -95,7 +100,8 @@ pub enum PathFaultKind {
 }
 
 /// The peer runs, but the network drops some of what is sent to or from it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PathFault {
     /// What kind.
     pub kind: PathFaultKind,
@@ -108,7 +114,8 @@ pub struct PathFault {
 }
 
 /// A node's link to another node, probed once a second over the last 60 s.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LinkRuntime {
     /// The other node's id.
     pub peer: u32,
@@ -151,7 +158,8 @@ pub struct LinkRuntime {
 }
 
 /// The link between two nodes of different data domains.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Link {
     /// The node that measures it.
     pub from: String,
@@ -197,7 +205,8 @@ pub struct Link {
 }
 
 /// The links between the data domains.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LinkList {
     /// The links, each once.
     pub items: Vec<Link>,

@@ -9,12 +9,12 @@ use crate::links::LinkRuntime;
 use crate::observed::Observed;
 use crate::problems::NodeProblem;
 use crate::upgrade::Terms;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A node's role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeRole {
     /// Holds replicas.
@@ -38,7 +38,8 @@ impl NodeRole {
 }
 
 /// A node as the cluster knows it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Node {
     /// Its name.
     pub name: String,
@@ -120,7 +121,8 @@ impl Node {
 }
 
 /// Sets and removes labels of a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LabelNode {
     /// By key: the new value, or null to remove it. Other labels stay.
@@ -131,7 +133,8 @@ pub struct LabelNode {
 }
 
 /// All nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeList {
     /// The nodes in the order of their ids.
     pub items: Vec<Node>,
@@ -140,14 +143,16 @@ pub struct NodeList {
 }
 
 /// A node was removed from the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeRemoved {
     /// Its name.
     pub name: String,
 }
 
 /// kvdb as one node sees it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KvdbView {
     /// The ID of the leader, as far as this node knows.
     pub leader: Option<u32>,
@@ -181,7 +186,8 @@ pub struct KvdbView {
 }
 
 /// A node's report on itself and on its replicas.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeRuntime {
     /// Its id.
     pub node: u32,
@@ -251,7 +257,8 @@ pub struct NodeRuntime {
 }
 
 /// The paths of a node's PEM files, on its machine.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CertificateFiles {
     /// The cluster's id in hex, as certificates name it.
     pub cluster: String,
@@ -264,7 +271,8 @@ pub struct CertificateFiles {
 }
 
 /// A replica's current role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum VolumeRole {
     /// The volume has no primary, or the replica is outside the in-sync set.
     Idle,
@@ -283,7 +291,8 @@ pub enum VolumeRole {
 }
 
 /// What kind of fault keeps a replica from taking part.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum FaultKind {
     /// Its disk is full. It returns automatically when there is space.
     Full,
@@ -296,7 +305,8 @@ pub enum FaultKind {
 }
 
 /// Why a replica can't take part.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaFault {
     /// The kind of fault.
     pub kind: FaultKind,
@@ -307,7 +317,8 @@ pub struct ReplicaFault {
 }
 
 /// The state of a replica's disk.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DiskState {
     /// Blocks found bad and not yet repaired or overwritten.
     #[serde(default)]
@@ -342,7 +353,8 @@ pub struct DiskState {
 }
 
 /// The content that a replica held before its resync began.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "state")]
 pub enum OlderCopy {
     /// The volume can continue from this copy, if the loss is accepted.
@@ -359,7 +371,8 @@ pub enum OlderCopy {
 }
 
 /// Writes of a returning replica that were overwritten from the in-sync side.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Overwritten {
     /// The number of writes.
     pub writes: u64,
@@ -372,7 +385,8 @@ pub struct Overwritten {
 }
 
 /// One replica, as its own node sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VolumeRuntime {
     /// The volume's id.
     pub volume: u64,
@@ -431,7 +445,8 @@ pub struct VolumeRuntime {
 }
 
 /// A client's request that has waited for some seconds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Overdue {
     /// When it arrived, in ms since 1970.
     pub since_ms: u64,
@@ -442,7 +457,8 @@ pub struct Overdue {
 }
 
 /// A promise not to let another primary serve until it expires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Grant {
     /// The ID of the node that gave the grant; null if kvdb did.
     pub from: Option<u32>,
@@ -453,7 +469,8 @@ pub struct Grant {
 }
 
 /// A replica outside the in-sync set, as the volume's primary sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaProgress {
     /// The replica's node id.
     pub node: u32,
@@ -475,7 +492,8 @@ pub struct ReplicaProgress {
 }
 
 /// A replica that can't keep up, because of its disk, its process or its link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SlowReplica {
     /// When this began, in ms since 1970.
     pub since_ms: u64,
@@ -484,7 +502,8 @@ pub struct SlowReplica {
 }
 
 /// Marks a node as off.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct FenceNode {
     /// Confirms that the node serves nothing, and won't until it is restarted.
@@ -494,7 +513,8 @@ pub struct FenceNode {
 }
 
 /// A node that is marked as off.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeFenced {
     /// Its name.
     pub name: String,

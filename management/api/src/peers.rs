@@ -4,11 +4,11 @@ use crate::observed::Observed;
 use crate::repositories::Secret;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A peer. Its credentials are never shown.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Peer {
     /// Its name in this cluster.
     pub name: String,
@@ -39,7 +39,8 @@ pub struct Peer {
 }
 
 /// A rate limit, always or at certain hours.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct PeerLimit {
     /// The first minute of the day at which it applies, and the first at which it no longer does. They may span midnight. Null: whenever
@@ -50,7 +51,8 @@ pub struct PeerLimit {
 }
 
 /// All peers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerList {
     /// In the order of their names.
     pub items: Vec<Peer>,
@@ -59,7 +61,8 @@ pub struct PeerList {
 }
 
 /// Lets one other cluster pair with this one, within an hour.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CreatePeerToken {
     /// The name that the other cluster gets here; by default its own. To pair again with an existing peer, give its name.
@@ -75,7 +78,8 @@ pub struct CreatePeerToken {
 }
 
 /// A token for pairing. It is shown only once.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerTokenCreated {
     /// One line, for `create_peer` at the other cluster.
     pub token: Secret,
@@ -84,7 +88,8 @@ pub struct PeerTokenCreated {
 }
 
 /// Pairs with the cluster that has issued a token. Afterwards both know each other.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CreatePeer {
     /// Its name here: 1 to 63 of `a-z 0-9 . _ -`. The name of an existing peer pairs with that cluster again.
@@ -102,7 +107,8 @@ pub struct CreatePeer {
 }
 
 /// Changes the given settings of a peer.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ChangePeer {
     /// The volumes that it may create here; empty for none.
@@ -120,7 +126,8 @@ pub struct ChangePeer {
 }
 
 /// A peer was removed, and its credentials no longer count.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PeerDeleted {
     /// Its name.
     pub name: String,

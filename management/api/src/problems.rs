@@ -1,10 +1,10 @@
 //! What is wrong with a node as a whole.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A known problem of a node, with its fix.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct NodeProblem {
     /// The node's name.
     pub node: String,
@@ -17,7 +17,8 @@ pub struct NodeProblem {
 }
 
 /// The kind of a node's problem.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeProblemKind {
     /// Its certificate expires soon; or that of an authority or a client, which one node reports for all.

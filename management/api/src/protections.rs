@@ -1,11 +1,11 @@
 //! Protections: groups of volumes that are copied to a peer, again and again.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A protection, as this cluster knows it. Both ends have it under the same name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Protection {
     /// Its name.
     pub name: String,
@@ -55,7 +55,8 @@ pub struct Protection {
 }
 
 /// A protection's volumes, pace and keep rules.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ProtectionPlan {
     /// A point is due at each multiple of this time since 1970. Give either this or `cron`.
@@ -77,7 +78,8 @@ pub struct ProtectionPlan {
 }
 
 /// One end's role in a protection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ProtectionRole {
     /// It serves clients, and cuts points.
@@ -95,7 +97,8 @@ pub enum ProtectionRole {
 }
 
 /// A point in this cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProtectionPoint {
     /// Its number, which is the same at both ends.
     pub number: u64,
@@ -110,7 +113,8 @@ pub struct ProtectionPoint {
 }
 
 /// Names a point at either end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FarPoint {
     /// Its number.
     pub number: u64,
@@ -119,7 +123,8 @@ pub struct FarPoint {
 }
 
 /// A transfer under way.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FarTransfer {
     /// The point that it brings.
     pub point: FarPoint,
@@ -132,7 +137,8 @@ pub struct FarTransfer {
 }
 
 /// A finished transfer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FinishedTransfer {
     /// The bytes of its streams, as they crossed the link.
     pub bytes: u64,
@@ -143,7 +149,8 @@ pub struct FinishedTransfer {
 }
 
 /// Something that is wrong with a protection.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProtectionProblem {
     /// Whether volumes are out of service, or both ends serve them.
     pub critical: bool,
@@ -154,7 +161,8 @@ pub struct ProtectionProblem {
 }
 
 /// All protections.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProtectionList {
     /// In the order of their names.
     pub items: Vec<Protection>,
@@ -163,7 +171,8 @@ pub struct ProtectionList {
 }
 
 /// Begins to copy volumes to a peer.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CreateProtection {
     /// 1 to 46 of `a-z 0-9 . _ -`, beginning with a letter or digit.
@@ -177,7 +186,8 @@ pub struct CreateProtection {
 }
 
 /// Changes the given settings of a protection, at its source.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ChangeProtection {
     /// The settings to change.
@@ -187,7 +197,8 @@ pub struct ChangeProtection {
 }
 
 /// The query for deleting a protection.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DeleteProtectionQuery {
     /// Delete it even though its volumes then take clients at both ends.
@@ -197,14 +208,16 @@ pub struct DeleteProtectionQuery {
 }
 
 /// A protection was deleted at this end. Its volumes are ordinary ones now, and received points are ordinary snapshots.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProtectionDeleted {
     /// Its name.
     pub name: String,
 }
 
 /// A request about a protection that has only a reason.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ProtectionRequest {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -212,14 +225,16 @@ pub struct ProtectionRequest {
 }
 
 /// A point was asked for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SyncBegun {
     /// All writes before the request are at the peer once the protection's `far_point` has this number, or a higher one.
     pub number: u64,
 }
 
 /// Makes this cluster the source, without the peer's help.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct FailOverProtection {
     /// The number of the point to go back to. By default the newest; a superseded source keeps its present content.
@@ -231,7 +246,8 @@ pub struct FailOverProtection {
 }
 
 /// Swaps the roles without loss. Either end may ask.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RelocateProtection {
     /// Also end attachments and publications at the source. Otherwise they cause a refusal.
@@ -243,7 +259,8 @@ pub struct RelocateProtection {
 }
 
 /// Closes the source's volumes, without handing its role over yet.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DemoteProtection {
     /// Also end attachments and publications. Otherwise they cause a refusal.
@@ -253,7 +270,8 @@ pub struct DemoteProtection {
 }
 
 /// Makes this cluster follow a peer that has failed over.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ReverseProtection {
     /// Only say what would happen.
@@ -263,7 +281,8 @@ pub struct ReverseProtection {
 }
 
 /// What a failover or a reverse does. The protection's `role` shows when it is over.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RoleChange {
     /// Whether nothing was changed.
     pub dry_run: bool,
@@ -282,7 +301,8 @@ pub struct RoleChange {
 }
 
 /// Compares a part of a point at both ends.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct VerifyProtection {
     /// The `next` of the answer before; null to begin, with the newest point that both ends have.
@@ -290,7 +310,8 @@ pub struct VerifyProtection {
 }
 
 /// Where a comparison goes on.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VerifyCursor {
     /// The point's number.
     pub point: u64,
@@ -301,7 +322,8 @@ pub struct VerifyCursor {
 }
 
 /// The result for one part of one volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VerifiedPart {
     /// The point.
     pub point: ProtectionPoint,

@@ -1,10 +1,10 @@
 //! The query parameters of the endpoints.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The query of a deletion.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ReasonQuery {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -21,7 +21,8 @@ impl ReasonQuery {
 }
 
 /// Limits a list to one volume.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct VolumeQuery {
     /// List only the items of this volume.
@@ -37,7 +38,8 @@ impl VolumeQuery {
 }
 
 /// Selects a label.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LabelQuery {
     /// The label's key.
@@ -45,7 +47,8 @@ pub struct LabelQuery {
 }
 
 /// How a volume is deleted.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DeleteVolumeQuery {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -56,7 +59,8 @@ pub struct DeleteVolumeQuery {
 }
 
 /// How a snapshot is deleted.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DeleteSnapshotQuery {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -68,7 +72,8 @@ pub struct DeleteSnapshotQuery {
 }
 
 /// Selects one page of the changes between two snapshots.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ChangedBlocksQuery {
     /// The newer snapshot.
@@ -80,7 +85,8 @@ pub struct ChangedBlocksQuery {
 }
 
 /// Selects events.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EventsQuery {
     /// List only the events after this revision.
@@ -88,7 +94,8 @@ pub struct EventsQuery {
 }
 
 /// Selects which of a holder's credentials to revoke.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RevokeQuery {
     /// Revoke only the credential with this ID.

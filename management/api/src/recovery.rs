@@ -1,12 +1,12 @@
 //! Going on without quorum, what a kvdb was saved as, and naming the replica that counts of a volume.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;
 
 /// A saved copy of kvdb's catalog, as `domain-ctl kvdb snapshot save` writes it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KvdbSnapshot {
     /// The format's name and version: `isthmus-kvdb-snapshot/1`.
     pub format: String,
@@ -82,7 +82,8 @@ impl KvdbSnapshot {
 }
 
 /// Makes a surviving node continue without the other nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RecoverKvdb {
     /// Confirms that no other node is serving, or will serve before it has connected to this one.
@@ -100,7 +101,8 @@ pub struct RecoverKvdb {
 }
 
 /// The plan or the result of recovering kvdb.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Recovery {
     /// The survivor.
     pub node: String,
@@ -130,7 +132,8 @@ pub struct Recovery {
 }
 
 /// Chooses which replica of a volume to keep.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RecoverVolume {
     /// The node whose replica to keep; null only lists the replicas.
@@ -145,7 +148,8 @@ pub struct RecoverVolume {
 }
 
 /// The known state of a volume's replicas, and which one was chosen.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VolumeRecovery {
     /// The volume's name.
     pub volume: String,
@@ -160,7 +164,8 @@ pub struct VolumeRecovery {
 }
 
 /// The known state of one replica of an unproven volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaEvidence {
     /// Its node.
     pub node: String,

@@ -1,12 +1,12 @@
 //! Repositories: the places outside the cluster where backups are kept.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// A repository. Its secrets are never shown.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Repository {
     /// Its name in this cluster.
     pub name: String,
@@ -33,7 +33,8 @@ pub struct Repository {
 }
 
 /// All repositories.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RepositoryList {
     /// In the order of their names.
     pub items: Vec<Repository>,
@@ -42,7 +43,8 @@ pub struct RepositoryList {
 }
 
 /// A repository was added or changed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RepositoryOpened {
     /// The repository.
     #[serde(flatten)]
@@ -52,14 +54,16 @@ pub struct RepositoryOpened {
 }
 
 /// A repository was removed from the cluster. Its backups stay where they are.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RepositoryDeleted {
     /// Its name.
     pub name: String,
 }
 
 /// Adds a repository. If there is none at the URL yet, an empty one is made.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CreateRepository {
     /// 1 to 63 of `a-z 0-9 . _ -`, beginning with a letter or digit.
@@ -71,7 +75,8 @@ pub struct CreateRepository {
 }
 
 /// Changes the given settings of a repository. They must open the same repository.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ChangeRepository {
     /// The settings to change.
@@ -81,7 +86,8 @@ pub struct ChangeRepository {
 }
 
 /// The settings of a repository.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RepositoryAccess {
     /// `s3://BUCKET/PREFIX`, or `file:///PATH` for a folder that all data nodes have mounted.
@@ -112,7 +118,8 @@ pub struct RepositoryAccess {
 }
 
 /// Credentials for S3.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct S3Keys {
     /// The access key's ID.
@@ -124,7 +131,8 @@ pub struct S3Keys {
 }
 
 /// A text that is never logged.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Secret(pub String);
 
@@ -135,18 +143,20 @@ impl fmt::Debug for Secret {
 }
 
 /// Checks a repository.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CheckRepository {
     /// Also read and verify this many thousandths of the data.
-    #[schemars(range(max = 1000))]
+    #[cfg_attr(feature = "schema", schemars(range(max = 1000)))]
     pub read_per_mille: u16,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
 }
 
 /// Deletes the packs that no backup uses.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct PruneRepository {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -154,7 +164,8 @@ pub struct PruneRepository {
 }
 
 /// Makes this cluster the writer of a backup set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct TakeOverSet {
     /// The name of the set, which is that of its schedule, or a client's `NAMESPACE/NAME`.
@@ -167,7 +178,8 @@ pub struct TakeOverSet {
 }
 
 /// Names a backup set, and the writer that asks.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupSetQuery {
     /// The set's name.
     pub set: String,
@@ -177,7 +189,8 @@ pub struct BackupSetQuery {
 }
 
 /// The writer of a backup set.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupSet {
     /// Its description; null if the set was never written.
     pub writer: Option<String>,

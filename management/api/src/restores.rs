@@ -1,11 +1,11 @@
 //! Putting a volume back to a snapshot, in place.
 
 use crate::progress::Progress;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Restores a volume to one of its snapshots.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RestoreVolume {
     /// The snapshot's name.
@@ -19,7 +19,8 @@ pub struct RestoreVolume {
 }
 
 /// A restore has begun.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RestoreBegun {
     /// The volume's name.
     pub volume: String,
@@ -35,11 +36,12 @@ pub struct RestoreBegun {
 }
 
 /// Restores several volumes of a snapshot together.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RestoreGroup {
     /// The volumes' names; all of the snapshot's if there are none.
-    #[schemars(length(max = 256))]
+    #[cfg_attr(feature = "schema", schemars(length(max = 256)))]
     pub volumes: Vec<String>,
     /// Disconnect their clients, and end their attachments and publications.
     pub force: bool,
@@ -49,7 +51,8 @@ pub struct RestoreGroup {
 }
 
 /// A group's restore has begun. None of its volumes takes clients until all are restored.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GroupRestoreBegun {
     /// The volumes' names.
     pub volumes: Vec<String>,
@@ -62,7 +65,8 @@ pub struct GroupRestoreBegun {
 }
 
 /// Lets clients use a volume that may be half restored.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct AcceptHalfRestore {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -71,7 +75,8 @@ pub struct AcceptHalfRestore {
 }
 
 /// A restore that is under way. The volume takes no clients meanwhile.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Restoring {
     /// The snapshot that the volume is restored to.
     pub snapshot: String,
@@ -87,7 +92,8 @@ pub struct Restoring {
 }
 
 /// A job that writes content from outside the cluster to a volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Receiving {
     /// The job's ID. The job shows the progress.
     pub job: String,
@@ -96,7 +102,8 @@ pub struct Receiving {
 }
 
 /// How a volume's last restore ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct RestoreEnded {
     /// When it began, in ms since 1970.
     pub since_ms: u64,

@@ -1,11 +1,11 @@
 //! Schedules: what the cluster does again and again, and what came of it.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A schedule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Schedule {
     /// Its name.
     pub name: String,
@@ -35,7 +35,8 @@ pub struct Schedule {
 }
 
 /// A schedule's action, volumes and times.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct SchedulePlan {
     /// What a run does.
@@ -61,7 +62,8 @@ pub struct SchedulePlan {
 }
 
 /// What a run does.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ScheduleAction {
     /// One snapshot over all its volumes.
@@ -72,23 +74,24 @@ pub enum ScheduleAction {
 }
 
 /// Retention rules. A snapshot is kept if any rule selects it. Without rules, the last 24 are kept.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Keep {
     /// Keep this many of the newest snapshots.
-    #[schemars(range(max = 1000))]
+    #[cfg_attr(feature = "schema", schemars(range(max = 1000)))]
     pub last: u16,
     /// Keep the newest snapshot of each hour, for this many hours that have one.
-    #[schemars(range(max = 1000))]
+    #[cfg_attr(feature = "schema", schemars(range(max = 1000)))]
     pub hourly: u16,
     /// The same for days.
-    #[schemars(range(max = 1000))]
+    #[cfg_attr(feature = "schema", schemars(range(max = 1000)))]
     pub daily: u16,
     /// The same for weeks, which begin on Monday.
-    #[schemars(range(max = 1000))]
+    #[cfg_attr(feature = "schema", schemars(range(max = 1000)))]
     pub weekly: u16,
     /// The same for months.
-    #[schemars(range(max = 1000))]
+    #[cfg_attr(feature = "schema", schemars(range(max = 1000)))]
     pub monthly: u16,
 }
 
@@ -98,7 +101,8 @@ impl Keep {
 }
 
 /// A time, for programs and as the wall clock of a schedule's zone shows it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LocalTime {
     /// In ms since 1970.
     pub at_ms: u64,
@@ -107,7 +111,8 @@ pub struct LocalTime {
 }
 
 /// The outcome of one due time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ScheduleRun {
     /// The due time; for several missed ones, the last.
     pub due: LocalTime,
@@ -122,7 +127,8 @@ pub struct ScheduleRun {
 }
 
 /// The state of a schedule's run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum RunState {
     /// The run has started.
     Running,
@@ -135,7 +141,8 @@ pub enum RunState {
 }
 
 /// All schedules.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ScheduleList {
     /// In the order of their names.
     pub items: Vec<Schedule>,
@@ -144,7 +151,8 @@ pub struct ScheduleList {
 }
 
 /// One schedule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ObservedSchedule {
     /// The schedule.
     #[serde(flatten)]
@@ -154,7 +162,8 @@ pub struct ObservedSchedule {
 }
 
 /// Creates a schedule.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateSchedule {
     /// 1 to 46 of `a-z 0-9 . _ -`, beginning with a letter or digit.
@@ -167,7 +176,8 @@ pub struct CreateSchedule {
 }
 
 /// Replaces a schedule's plan, or creates the schedule if it does not exist.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ReplaceSchedule {
     /// The whole plan. Its keep rules apply to the snapshots that the schedule has taken so far, too.
@@ -178,7 +188,8 @@ pub struct ReplaceSchedule {
 }
 
 /// Suspends or resumes a schedule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct SwitchSchedule {
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -187,7 +198,8 @@ pub struct SwitchSchedule {
 }
 
 /// A schedule was deleted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ScheduleDeleted {
     /// Its name.
     pub name: String,

@@ -1,10 +1,10 @@
 //! Starting a pass of the scrub, and its progress.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A replica's scrub. A pass reads the volume, compares it with the other in-sync replicas if all are reachable, and then reads its snapshots.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ScrubState {
     /// Whether a pass is running.
     pub running: bool,
@@ -16,7 +16,8 @@ pub struct ScrubState {
 }
 
 /// Starts a pass of the scrub over a volume.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ScrubVolume {
     /// The reason to record in the answering node's log; at most 512 bytes.
@@ -25,7 +26,8 @@ pub struct ScrubVolume {
 }
 
 /// What each replica did when it was asked to scrub.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ScrubBegun {
     /// The volume's name.
     pub volume: String,
@@ -34,7 +36,8 @@ pub struct ScrubBegun {
 }
 
 /// What one replica did when it was asked to scrub.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ReplicaScrub {
     /// Its node's name.
     pub node: String,
@@ -45,7 +48,8 @@ pub struct ReplicaScrub {
 }
 
 /// The result of asking a replica to scrub.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ScrubOutcome {
     /// A pass has started at the volume's first block.

@@ -4,11 +4,11 @@ use crate::holds::Hold;
 use crate::observed::Observed;
 use crate::progress::Progress;
 use crate::volumes::{Durability, OnPeerLoss};
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A snapshot's state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum SnapshotState {
     /// Its point in time is not agreed on yet.
     Taking,
@@ -19,7 +19,8 @@ pub enum SnapshotState {
 }
 
 /// One point in time of one volume or of several.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Snapshot {
     /// Its name, unique in the cluster.
     pub name: String,
@@ -52,7 +53,8 @@ pub struct Snapshot {
 }
 
 /// One volume in a snapshot.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotVolume {
     /// The volume's name.
     pub name: String,
@@ -75,7 +77,8 @@ pub struct SnapshotVolume {
 }
 
 /// A snapshot's state on one replica.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotReplica {
     /// Its node's name.
     pub node: String,
@@ -86,7 +89,8 @@ pub struct SnapshotReplica {
 }
 
 /// Whether a replica has a snapshot's content.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ImageState {
     /// The replica has all of it.
     Held,
@@ -99,7 +103,8 @@ pub enum ImageState {
 }
 
 /// One snapshot.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ObservedSnapshot {
     /// The snapshot.
     #[serde(flatten)]
@@ -109,7 +114,8 @@ pub struct ObservedSnapshot {
 }
 
 /// All snapshots, or those of one volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotList {
     /// The oldest first.
     pub items: Vec<Snapshot>,
@@ -120,7 +126,8 @@ pub struct SnapshotList {
 }
 
 /// A replica that is freeing the space of deleted snapshots.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Reclaiming {
     /// The volume's name.
     pub volume: String,
@@ -131,14 +138,15 @@ pub struct Reclaiming {
 }
 
 /// Takes a snapshot.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateSnapshot {
     /// 1 to 63 of `a-z 0-9 . _ -`, beginning with a letter or digit.
-    #[schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$"))]
+    #[cfg_attr(feature = "schema", schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$")))]
     pub name: String,
     /// The volumes' names; at least one.
-    #[schemars(length(min = 1, max = 256))]
+    #[cfg_attr(feature = "schema", schemars(length(min = 1, max = 256)))]
     pub volumes: Vec<String>,
     /// The reason to record in the audit trail; at most 512 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -146,7 +154,8 @@ pub struct CreateSnapshot {
 }
 
 /// A snapshot was taken, or is being taken.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotCreated {
     /// Its name.
     pub name: String,
@@ -161,7 +170,8 @@ pub struct SnapshotCreated {
 }
 
 /// A snapshot was deleted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotDeleted {
     /// Its name.
     pub name: String,
@@ -175,11 +185,12 @@ pub struct SnapshotDeleted {
 }
 
 /// Creates a volume from a snapshot. Omitted settings are copied from the original.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CloneVolume {
     /// The new volume's name.
-    #[schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$"))]
+    #[cfg_attr(feature = "schema", schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$")))]
     pub name: String,
     /// The snapshot's name.
     pub from_snapshot: String,
@@ -188,7 +199,7 @@ pub struct CloneVolume {
     pub from_volume: Option<String>,
     /// The size: a multiple of 4096, at least the size in the snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("multipleOf" = 4096))]
+    #[cfg_attr(feature = "schema", schemars(extend("multipleOf" = 4096)))]
     pub bytes: Option<u64>,
     /// What happens when a replica is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,12 +6,12 @@ use crate::observed::Observed;
 use crate::problems::NodeProblem;
 use crate::verdict::Verdict;
 use crate::volumes::ServiceState;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What would happen if one site failed now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SiteLoss {
     /// The site's domain.
     pub domain: String,
@@ -33,7 +33,8 @@ pub struct SiteLoss {
 }
 
 /// kvdb's leader, voters and quorum.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KvdbStatus {
     /// The leader's name, as far as the answering node knows.
     pub leader: Option<String>,
@@ -58,12 +59,13 @@ pub struct KvdbStatus {
 }
 
 /// A problem of one volume, or of several with the same cause.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VolumeProblem {
     /// The number of affected volumes.
     pub volumes: u32,
     /// The names of the first five.
-    #[schemars(length(max = 5))]
+    #[cfg_attr(feature = "schema", schemars(length(max = 5)))]
     pub names: Vec<String>,
     /// Whether their clients are answered.
     pub service: ServiceState,
@@ -74,7 +76,8 @@ pub struct VolumeProblem {
 }
 
 /// Blocks of a replica whose checksums were wrong.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BadBlocks {
     /// The volume's name.
     pub volume: String,
@@ -92,7 +95,8 @@ pub struct BadBlocks {
 }
 
 /// A replica that is resyncing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Resync {
     /// The volume's name.
     pub volume: String,
@@ -109,7 +113,8 @@ pub struct Resync {
 }
 
 /// A warning that a node's disk may not be current.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DiskNotice {
     /// The node's name.
     pub node: String,
@@ -122,7 +127,8 @@ pub struct DiskNotice {
 }
 
 /// The kind of a disk warning.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskNoticeKind {
     /// The disk was rolled back, and the node returned as a new replica.
@@ -136,7 +142,8 @@ pub enum DiskNoticeKind {
 }
 
 /// A volume continued although acknowledged writes may be missing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct DataLoss {
     /// The volume's name.
     pub volume: String,
@@ -147,7 +154,8 @@ pub struct DataLoss {
 }
 
 /// The cluster at a glance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Status {
     /// Whether an operator needs to act; omitted by version 0.1.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,14 +1,17 @@
 //! Exporting a snapshot as a difference stream, and importing one.
 
+#[cfg(feature = "schema")]
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
+#[cfg(feature = "schema")]
 use std::borrow::Cow;
 
 /// The content type of a difference stream.
 pub const STREAM_CONTENT_TYPE: &str = "application/octet-stream";
 
 /// Exports one volume's part of a snapshot.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ExportSnapshot {
     /// The volume's name; needed if the snapshot has several.
@@ -25,7 +28,8 @@ pub struct ExportSnapshot {
 }
 
 /// Begins an import.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ImportVolume {
     /// The JSON in the stream's header, as text.
@@ -42,7 +46,8 @@ pub struct ImportVolume {
 }
 
 /// An import has begun, and waits for its stream.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ImportBegun {
     /// The volume's name.
     pub volume: String,
@@ -58,6 +63,7 @@ pub struct ImportBegun {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct DifferenceStream;
 
+#[cfg(feature = "schema")]
 impl JsonSchema for DifferenceStream {
     fn inline_schema() -> bool {
         true

@@ -1,11 +1,11 @@
 //! Changing a cluster to a new version, node by node.
 
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The level that a node's version supports, and the duration of its grants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Terms {
     /// The highest level that the node's version supports.
     pub level: u16,
@@ -14,7 +14,8 @@ pub struct Terms {
 }
 
 /// The progress of an upgrade.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Upgrade {
     /// The cluster's level. Each node may go back to any version that supports it.
     pub level: u16,
@@ -33,7 +34,8 @@ pub struct Upgrade {
 }
 
 /// A node's version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UpgradeNode {
     /// Its name.
     pub name: String,
@@ -46,7 +48,8 @@ pub struct UpgradeNode {
 }
 
 /// Raises the cluster's level.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FinishUpgrade {
     /// The reason to record in the audit trail; at most 512 bytes.

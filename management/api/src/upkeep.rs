@@ -2,11 +2,11 @@
 
 use crate::evacuation::ReplicaMove;
 use crate::observed::Observed;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The settings of the whole cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterSettings {
     /// The replicas of a node that has been gone for this long are rebuilt on other nodes; 0 for never.
     pub rebuild_after_seconds: u32,
@@ -17,7 +17,8 @@ pub struct ClusterSettings {
 }
 
 /// Changes the settings that are given.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ChangeSettings {
     /// From 5 seconds to 30 days; 0 turns rebuilds off.
@@ -29,7 +30,8 @@ pub struct ChangeSettings {
 }
 
 /// Begins, extends or ends the maintenance of a node or a machine.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ChangeMaintenance {
     /// The name of the node or the machine.
@@ -45,7 +47,8 @@ pub struct ChangeMaintenance {
 }
 
 /// A node in maintenance. It can be stopped once nothing is moving and there is no obstacle.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Maintenance {
     /// The node's name.
     pub node: String,
@@ -60,7 +63,8 @@ pub struct Maintenance {
 }
 
 /// The nodes in maintenance.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MaintenanceList {
     /// The nodes.
     pub items: Vec<Maintenance>,
@@ -69,7 +73,8 @@ pub struct MaintenanceList {
 }
 
 /// Evens out how full the disks of each site are.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct BeginRebalance {
     /// Show the plan, and change nothing.
@@ -79,7 +84,8 @@ pub struct BeginRebalance {
 }
 
 /// The plan of a rebalancing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Rebalance {
     /// The moves; empty if none would help.
     pub moves: Vec<ReplicaMove>,
@@ -90,7 +96,8 @@ pub struct Rebalance {
 }
 
 /// Acknowledges that volumes have lost writes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct AcknowledgeLosses {
     /// The volumes' names; empty for all.
@@ -100,7 +107,8 @@ pub struct AcknowledgeLosses {
 }
 
 /// The losses that a request has acknowledged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AcknowledgedLosses {
     /// The volumes' names; without those that had no unacknowledged loss.
     pub volumes: Vec<String>,

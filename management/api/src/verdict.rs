@@ -1,12 +1,10 @@
 //! Whether anybody has to act, and how.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A severity, from best to worst.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "UPPERCASE")]
 pub enum VerdictLevel {
     /// A majority confirms that every volume can be served and would survive the loss of either site.
@@ -30,7 +28,8 @@ impl VerdictLevel {
 }
 
 /// One problem of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Finding {
     /// Its severity; never `OK`.
     pub level: VerdictLevel,
@@ -64,7 +63,8 @@ impl Finding {
 }
 
 /// The cluster's state in one word, with the reasons.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Verdict {
     /// The severity of the first finding; `OK` if there is none.
     pub level: VerdictLevel,

@@ -6,12 +6,12 @@ use crate::nodes::DiskState;
 use crate::observed::Observed;
 use crate::progress::Progress;
 use crate::restores::{RestoreEnded, Restoring};
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What a volume does when a replica of its in-sync set is lost.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum OnPeerLoss {
     /// Continue with the other replicas, once the smaller in-sync set is committed.
@@ -22,7 +22,8 @@ pub enum OnPeerLoss {
 }
 
 /// What an acknowledgement means.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Durability {
     /// The write is on stable storage at every in-sync replica.
@@ -33,7 +34,8 @@ pub enum Durability {
 }
 
 /// Whether a volume answers its clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ServiceState {
     /// No client is connected, and the volume has no primary.
     Idle,
@@ -50,7 +52,8 @@ pub enum ServiceState {
 }
 
 /// A replica's state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "state")]
 pub enum ReplicaState {
     /// It holds every acknowledged write.
@@ -78,7 +81,8 @@ pub enum ReplicaState {
 }
 
 /// One full copy of a volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Replica {
     /// Its node's name.
     pub node: String,
@@ -99,7 +103,8 @@ pub struct Replica {
 }
 
 /// A volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Volume {
     /// Its name, which is also the name of its NBD export.
     pub name: String,
@@ -209,7 +214,8 @@ pub struct Volume {
 }
 
 /// One volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ObservedVolume {
     /// The volume.
     #[serde(flatten)]
@@ -227,7 +233,8 @@ impl std::ops::Deref for ObservedVolume {
 }
 
 /// The volume and snapshot that a clone was made from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Origin {
     /// The original's name.
     pub volume: String,
@@ -238,7 +245,8 @@ pub struct Origin {
 }
 
 /// A volume's publication to a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Published {
     /// The node's name.
     pub node: String,
@@ -252,7 +260,8 @@ pub struct Published {
 }
 
 /// A volume's primary is being moved.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Relocating {
     /// The target node.
     pub to: String,
@@ -261,7 +270,8 @@ pub struct Relocating {
 }
 
 /// Grows a volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExpandVolume {
     /// The new size: a multiple of 4096, at least the current size.
@@ -272,7 +282,8 @@ pub struct ExpandVolume {
 }
 
 /// Sets and removes labels.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LabelVolume {
     /// By key: the new value, or null to remove it. Other labels stay.
@@ -283,14 +294,16 @@ pub struct LabelVolume {
 }
 
 /// The volumes that have a label.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LabelList {
     /// The label's value, by the volume's name.
     pub values: BTreeMap<String, String>,
 }
 
 /// Changes the given settings of a volume.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ChangePolicy {
     /// What happens when a replica is lost.
@@ -315,7 +328,8 @@ fn given<'de, D: serde::Deserializer<'de>>(
 }
 
 /// Publishes a volume to a node for an orchestrator.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PublishVolume {
     /// The node's name.
@@ -332,7 +346,8 @@ pub struct PublishVolume {
 }
 
 /// Ends a volume's publication to a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct UnpublishVolume {
     /// The node's name.
@@ -340,7 +355,8 @@ pub struct UnpublishVolume {
 }
 
 /// Moves a volume's primary.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Relocate {
     /// The name of a data domain, or of a node.
@@ -351,7 +367,8 @@ pub struct Relocate {
 }
 
 /// All volumes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VolumeList {
     /// The volumes in the order of their names.
     pub items: Vec<Volume>,
@@ -360,7 +377,8 @@ pub struct VolumeList {
 }
 
 /// Creates an empty volume, or a clone if `from_snapshot` is given.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum NewVolume {
     /// An empty volume.
@@ -370,18 +388,19 @@ pub enum NewVolume {
 }
 
 /// Creates an empty volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateVolume {
     /// 1 to 63 of `a-z 0-9 . _ -`, beginning with a letter or digit.
-    #[schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$"))]
+    #[cfg_attr(feature = "schema", schemars(pattern("^[a-z0-9][a-z0-9._-]{0,62}$")))]
     pub name: String,
     /// The size: more than 0, and a multiple of 4096.
-    #[schemars(extend("multipleOf" = 4096, "exclusiveMinimum" = 0))]
+    #[cfg_attr(feature = "schema", schemars(extend("multipleOf" = 4096, "exclusiveMinimum" = 0)))]
     pub bytes: u64,
     /// The logical block size: 512 or 4096.
     #[serde(default = "default_block_bytes")]
-    #[schemars(extend("enum" = [512, 4096]))]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = [512, 4096])))]
     pub block_bytes: u32,
     /// What happens when a replica is lost.
     #[serde(default)]
@@ -394,7 +413,7 @@ pub struct CreateVolume {
     pub preferred_domain: Option<String>,
     /// Replicas in each data domain, each on a machine of its own: 1 to 3.
     #[serde(default = "default_replicas_per_domain")]
-    #[schemars(range(min = 1, max = 3))]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 3)))]
     pub replicas_per_domain: u8,
     /// Its replicas go only to nodes whose labels match this selector, such as `tier=nvme`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -409,7 +428,8 @@ const fn default_replicas_per_domain() -> u8 {
 }
 
 /// Adds a replica of a volume on a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AddReplica {
     /// The node's name.
@@ -424,7 +444,8 @@ const fn default_block_bytes() -> u32 {
 }
 
 /// A volume was created.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VolumeCreated {
     /// Its name.
     pub name: String,
@@ -433,7 +454,8 @@ pub struct VolumeCreated {
 }
 
 /// A volume was deleted.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VolumeDeleted {
     /// Its name.
     pub name: String,

@@ -174,6 +174,15 @@ fn the_generated_document_has_everything_that_the_third_release_had() {
     assert_nothing_is_missing(&serde_json::from_str(old).unwrap());
 }
 
+#[test]
+fn nodes_serve_the_generated_document() {
+    let served = include_str!("../../../management/admin/openapi.json");
+    assert!(
+        serde_json::from_str::<Value>(served).unwrap() == *DOCUMENT,
+        "run `cargo run -p test-openapi --example openapi > management/admin/openapi.json`"
+    );
+}
+
 fn assert_nothing_is_missing(old: &Value) {
     let new = &*DOCUMENT;
     let missing = Vec::new();

@@ -2,7 +2,6 @@
 
 use crate::kind::kind;
 use jiff::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 kind! {
@@ -23,7 +22,8 @@ kind! {
 }
 
 /// Which way, and what.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ActionSpec {
     /// Which way.
@@ -66,7 +66,8 @@ impl ActionSpec {
 }
 
 /// Which way applications move.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum ActionType {
     /// To the destination.
@@ -81,7 +82,8 @@ pub enum ActionType {
 }
 
 /// What an action moves. Only the part for its type counts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Parameters {
     /// For a failover.
@@ -91,7 +93,8 @@ pub struct Parameters {
 }
 
 /// What a failover moves.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailoverParameter {
     /// Some of the schedule's namespaces; if empty, all.
@@ -109,7 +112,8 @@ pub struct FailoverParameter {
 }
 
 /// What a failback moves.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailbackParameter {
     /// Some of the namespaces that failed over; if empty, all.
@@ -119,7 +123,8 @@ pub struct FailbackParameter {
 }
 
 /// How far an action is. A restarted operator goes on from here.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ActionStatus {
     /// The step that it is at.
@@ -129,11 +134,11 @@ pub struct ActionStatus {
     /// What it waits for, or why it failed.
     pub reason: String,
     /// When it ended.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub finish_timestamp: Option<Timestamp>,
     /// Isthmus only: when all the started workloads were Ready.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub ready_timestamp: Option<Timestamp>,
     /// Isthmus only: the workloads that were not Ready in time.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -146,7 +151,8 @@ pub struct ActionStatus {
 }
 
 /// What the operators need in order to go on, or to undo.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Progress {
     /// The schedule that failed over, or is to.
@@ -181,7 +187,8 @@ pub struct Progress {
 }
 
 /// What moves between two storage clusters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct FarProgress {
     /// The protection of the volumes; empty if the application has none.
@@ -192,7 +199,8 @@ pub struct FarProgress {
 }
 
 /// The steps of an action.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ActionStage {
     /// Checking that it can work.
     #[default]
@@ -264,7 +272,8 @@ impl ActionStage {
 }
 
 /// The outcome of an action, or of one of its namespaces.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum ActionState {
     /// Not seen yet.
     #[default]
@@ -286,7 +295,8 @@ pub enum ActionState {
 }
 
 /// The outcome for each namespace.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ActionSummary {
     /// Of a failover.
@@ -298,7 +308,8 @@ pub struct ActionSummary {
 }
 
 /// The outcome for one namespace.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct NamespaceSummary {
     /// Its name.

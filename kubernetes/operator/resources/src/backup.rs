@@ -3,7 +3,6 @@
 use crate::kind::kind;
 use crate::migration::{MigrationStage, Omission};
 use jiff::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -31,7 +30,8 @@ kind! {
 }
 
 /// What to back up, and where.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupSpec {
     /// A BackupLocation in this namespace.
@@ -82,7 +82,8 @@ pub struct BackupSpec {
 }
 
 /// Selects a hub's objects. Objects with the label cluster.open-cluster-management.io/backup are always selected.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ClusterResources {
     /// Objects that match any of these are selected.
@@ -94,7 +95,8 @@ pub struct ClusterResources {
 }
 
 /// An object matches if it meets every field that is set. A name may begin or end with *.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Match {
     /// API groups; core is the group without a name.
@@ -110,7 +112,8 @@ pub struct Match {
 }
 
 /// Whether to delete or keep something. Each field names its default.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Disposal {
     /// The default.
     #[default]
@@ -123,7 +126,8 @@ pub enum Disposal {
 }
 
 /// Names an object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ObjectInfo {
     /// Its name.
@@ -139,7 +143,8 @@ pub struct ObjectInfo {
 }
 
 /// The outcome for one object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct ObjectOutcome {
     /// The object.
@@ -152,7 +157,8 @@ pub struct ObjectOutcome {
 }
 
 /// The outcome of a backup or a restore, or for one of its objects or volumes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Outcome {
     /// Not seen yet.
     #[default]
@@ -179,7 +185,8 @@ pub enum Outcome {
 }
 
 /// How far a backup is.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupStatus {
     /// The step that it is at.
@@ -202,17 +209,18 @@ pub struct BackupStatus {
     /// The ID of its restic snapshot.
     pub backup_path: String,
     /// When it began.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub trigger_timestamp: Option<Timestamp>,
     /// When it ended.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub finish_timestamp: Option<Timestamp>,
     /// The size of its volumes in bytes.
     pub total_size: i64,
 }
 
 /// One volume of a backup.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupVolumeInfo {
     /// Its claim.

@@ -4,7 +4,6 @@ use crate::backup::{BackupSpec, Disposal};
 use crate::kind::kind;
 use crate::migration::MigrationState;
 use crate::schedule::Run;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -30,7 +29,8 @@ kind! {
 }
 
 /// What to back up, and when.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupScheduleSpec {
     /// The template of each backup.
@@ -47,7 +47,8 @@ pub struct BackupScheduleSpec {
 }
 
 /// The template of each backup.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct BackupTemplate {
     /// What to back up.
@@ -55,7 +56,8 @@ pub struct BackupTemplate {
 }
 
 /// A schedule's health and runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct BackupScheduleStatus {
     /// Oldest first, under Interval, Daily, Weekly and Monthly.
@@ -71,7 +73,8 @@ pub struct BackupScheduleStatus {
 }
 
 /// The answer to a request for a takeover.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Takeover {
     /// The annotation's text after the UID and a slash.
@@ -91,7 +94,8 @@ impl BackupScheduleStatus {
 }
 
 /// A schedule's health.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum SchedulePhase {
     /// Not checked yet.
     #[default]

@@ -1,7 +1,6 @@
 //! `ClusterDomainsStatus` and `ClusterDomainUpdate`: the storage cluster's domains, seen and changed through Kubernetes.
 
 use crate::kind::kind;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 kind! {
@@ -19,7 +18,8 @@ kind! {
 }
 
 /// How the domains stand.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Domains {
     /// The domain that this Kubernetes cluster runs in.
@@ -36,7 +36,8 @@ pub struct Domains {
 }
 
 /// How one domain stands.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct DomainInfo {
     /// Its name.
@@ -65,7 +66,8 @@ kind! {
 }
 
 /// Which domain, and which way.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UpdateSpec {
     /// The domain's name.
     pub clusterdomain: String,
@@ -74,7 +76,8 @@ pub struct UpdateSpec {
 }
 
 /// How far an update is.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct UpdateStatus {
     /// The outcome so far.
@@ -84,7 +87,8 @@ pub struct UpdateStatus {
 }
 
 /// The outcome of an update.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum UpdateState {
     /// Not seen yet.
     #[default]

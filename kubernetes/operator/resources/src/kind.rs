@@ -1,14 +1,9 @@
-//! What makes a type a custom resource: its names, its scope and its definition.
+//! What makes a type a custom resource: its names and its scope.
 //!
 //! kube's own derive needs a `spec`, which four of stork's kinds do not have.
 
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube_core::schema::{OptionalEnum, StructuralSchemaRewriter};
-use schemars::generate::SchemaSettings;
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 use std::fmt::Debug;
 
 /// The API group of all kinds.
@@ -24,7 +19,6 @@ pub trait Kind:
     + PartialEq
     + Serialize
     + DeserializeOwned
-    + JsonSchema
     + Send
     + Sync
     + 'static
@@ -49,14 +43,15 @@ macro_rules! kind {
         columns: [$($column:expr,)*]
     ) => {
         $(#[$about])*
-        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
         pub struct $kind {
             /// `apiVersion` and `kind`.
             #[serde(flatten)]
-            #[schemars(skip)]
+            #[cfg_attr(feature = "schema", schemars(skip))]
             pub types: kube::core::TypeMeta,
             /// Name, namespace, labels and annotations.
-            #[schemars(skip)]
+            #[cfg_attr(feature = "schema", schemars(skip))]
             pub metadata: kube::core::ObjectMeta,
             $($(#[$field_about])* #[serde(default)] pub $field: $type,)*
         }
@@ -110,66 +105,8 @@ pub(crate) mod scope {
     pub use kube::core::{ClusterResourceScope as Cluster, NamespaceResourceScope as Namespaced};
 }
 
-/// The definition of a kind, with the schema of its Rust type.
-pub(crate) fn definition<K: Kind>() -> CustomResourceDefinition {
-    let mut schema = SchemaSettings::openapi3()
-        .with(|settings| {
-            settings.inline_subschemas = true;
-            settings.meta_schema = None;
-        })
-        .with_transform(StructuralSchemaRewriter)
-        .with_transform(OptionalEnum)
-        .into_generator()
-        .into_root_schema_for::<K>()
-        .to_value();
-    keep_plain_defaults(&mut schema);
-    let has_status = schema["properties"].get("status").is_some();
-    let columns: Vec<Value> = (K::COLUMNS.iter())
-        .chain(&[("Age", "date", ".metadata.creationTimestamp")])
-        .map(|(name, kind, path)| json!({"name": name, "type": kind, "jsonPath": path}))
-        .collect();
-    let definition = json!({
-        "metadata": {"name": format!("{}.{GROUP}", K::plural(&()))},
-        "spec": {
-            "group": GROUP,
-            "scope": K::SCOPE,
-            "names": {
-                "kind": K::kind(&()),
-                "plural": K::plural(&()),
-                "singular": K::kind(&()).to_lowercase(),
-                "shortNames": (!K::SHORT_NAMES.is_empty()).then_some(K::SHORT_NAMES),
-            },
-            "versions": [{
-                "name": VERSION,
-                "served": true,
-                "storage": true,
-                "schema": {"openAPIV3Schema": schema},
-                "subresources": has_status.then(|| json!({"status": {}})),
-                "additionalPrinterColumns": columns,
-            }],
-        },
-    });
-    serde_json::from_value(definition).expect("this is a definition")
-}
-
-/// Leaves only defaults that are `true` or `false`: the API server would write all the empty ones into users' objects.
-fn keep_plain_defaults(schema: &mut Value) {
-    let Some(fields) = schema.as_object_mut() else {
-        return;
-    };
-    if !fields.get("default").is_some_and(Value::is_boolean) {
-        fields.remove("default");
-    }
-    for (key, inner) in fields {
-        match (key.as_str(), inner) {
-            ("properties", Value::Object(each)) => each.values_mut().for_each(keep_plain_defaults),
-            ("items" | "additionalProperties", inner) => keep_plain_defaults(inner),
-            _ => {}
-        }
-    }
-}
-
 /// The schema of an object whose content the API server leaves alone.
-pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
+#[cfg(feature = "schema")]
+pub(crate) fn any_object(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+    schemars::json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }

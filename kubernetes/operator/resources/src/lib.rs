@@ -9,6 +9,8 @@ pub mod action;
 pub mod backup;
 pub mod backup_schedule;
 pub mod cluster;
+#[cfg(feature = "schema")]
+mod definitions;
 pub mod domains;
 mod error;
 pub mod kind;
@@ -27,6 +29,8 @@ pub use action::Action;
 pub use backup::ApplicationBackup;
 pub use backup_schedule::ApplicationBackupSchedule;
 pub use cluster::Cluster;
+#[cfg(feature = "schema")]
+pub use definitions::{backup_definitions, definitions};
 pub use domains::{ClusterDomainUpdate, ClusterDomainsStatus};
 pub use error::Error;
 pub use location::BackupLocation;
@@ -37,35 +41,3 @@ pub use registration::ApplicationRegistration;
 pub use restore::ApplicationRestore;
 pub use rule::Rule;
 pub use schedule::MigrationSchedule;
-
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-
-/// The definitions of all kinds.
-#[must_use]
-pub fn definitions() -> Vec<CustomResourceDefinition> {
-    let mut all = backup_definitions();
-    all.extend([
-        kind::definition::<ClusterPair>(),
-        kind::definition::<SchedulePolicy>(),
-        kind::definition::<NamespacedSchedulePolicy>(),
-        kind::definition::<MigrationSchedule>(),
-        kind::definition::<Migration>(),
-        kind::definition::<Action>(),
-        kind::definition::<ClusterDomainsStatus>(),
-        kind::definition::<ClusterDomainUpdate>(),
-        kind::definition::<ApplicationRegistration>(),
-        kind::definition::<Rule>(),
-    ]);
-    all
-}
-
-/// The definitions for application backups. The operator does its other work without them.
-#[must_use]
-pub fn backup_definitions() -> Vec<CustomResourceDefinition> {
-    vec![
-        kind::definition::<BackupLocation>(),
-        kind::definition::<ApplicationBackup>(),
-        kind::definition::<ApplicationBackupSchedule>(),
-        kind::definition::<ApplicationRestore>(),
-    ]
-}

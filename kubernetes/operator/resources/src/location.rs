@@ -1,7 +1,6 @@
 //! `BackupLocation`: the restic repository that holds application backups.
 
-use crate::kind::{any_object, kind};
-use schemars::JsonSchema;
+use crate::kind::kind;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -12,7 +11,7 @@ kind! {
         location: Location,
         /// Ignored: stork's credentials for cloud disks.
         #[serde(skip_serializing_if = "Map::is_empty")]
-        #[schemars(schema_with = "any_object")]
+        #[cfg_attr(feature = "schema", schemars(schema_with = "crate::kind::any_object"))]
         cluster: Map<String, Value>,
         /// Isthmus only: whether it can be opened.
         status: LocationStatus,
@@ -27,7 +26,8 @@ kind! {
 }
 
 /// Where a repository is, and how to open it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Location {
     /// s3 or nfs.
@@ -46,11 +46,11 @@ pub struct Location {
     pub nfs_config: NfsConfig,
     /// Not supported.
     #[serde(skip_serializing_if = "Map::is_empty")]
-    #[schemars(schema_with = "any_object")]
+    #[cfg_attr(feature = "schema", schemars(schema_with = "crate::kind::any_object"))]
     pub azure_config: Map<String, Value>,
     /// Not supported.
     #[serde(skip_serializing_if = "Map::is_empty")]
-    #[schemars(schema_with = "any_object")]
+    #[cfg_attr(feature = "schema", schemars(schema_with = "crate::kind::any_object"))]
     pub google_config: Map<String, Value>,
     /// A Secret in this namespace. Its keys replace the fields of the same names; ca.crt holds a private authority.
     pub secret_config: String,
@@ -59,7 +59,8 @@ pub struct Location {
 }
 
 /// An S3 server and its credentials.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct S3Config {
     /// A host with an optional port, or a URL. If empty, Amazon's.
@@ -86,7 +87,8 @@ pub struct S3Config {
 }
 
 /// A share that an administrator has mounted on the storage nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct NfsConfig {
     /// The file server.
@@ -101,7 +103,8 @@ pub struct NfsConfig {
 }
 
 /// Whether a location can be opened.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocationStatus {
     /// The result of the last check.
@@ -114,12 +117,13 @@ pub struct LocationStatus {
     pub repository: String,
     /// When the space of deleted backups will be freed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub prune_timestamp: Option<jiff::Timestamp>,
 }
 
 /// The result of checking a location.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum LocationPhase {
     /// Not checked yet.
     #[default]

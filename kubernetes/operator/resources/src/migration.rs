@@ -2,7 +2,6 @@
 
 use crate::kind::kind;
 use jiff::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -23,7 +22,8 @@ kind! {
 }
 
 /// What to copy, and where.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct MigrationSpec {
     /// A ClusterPair in this namespace.
@@ -107,7 +107,8 @@ impl Default for MigrationSpec {
 }
 
 /// How far a migration is.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct MigrationStatus {
     /// The step that it is at.
@@ -125,20 +126,21 @@ pub struct MigrationStatus {
     /// The outcome for each volume.
     pub volumes: Vec<VolumeInfo>,
     /// When it ended.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub finish_timestamp: Option<Timestamp>,
     /// When the volumes were checked.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub volume_migration_finish_timestamp: Option<Timestamp>,
     /// When the objects were copied.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub resource_migration_finish_timestamp: Option<Timestamp>,
     /// Totals.
     pub summary: Option<MigrationSummary>,
 }
 
 /// The steps of a migration.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum MigrationStage {
     /// Not begun.
     #[default]
@@ -168,7 +170,8 @@ impl MigrationStage {
 }
 
 /// The outcome of a migration, or of one of its objects or volumes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum MigrationState {
     /// Not seen yet.
     #[default]
@@ -197,7 +200,8 @@ impl MigrationState {
 }
 
 /// The outcome for one object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ResourceInfo {
     /// Its name.
@@ -219,7 +223,8 @@ pub struct ResourceInfo {
 }
 
 /// An object that was not copied.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Omission {
     /// Its name, or * for all objects of its kind.
@@ -235,7 +240,8 @@ pub struct Omission {
 }
 
 /// The outcome for one volume.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct VolumeInfo {
     /// Its claim.
@@ -253,7 +259,8 @@ pub struct VolumeInfo {
 }
 
 /// A migration's totals.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct MigrationSummary {
     /// Volumes checked.

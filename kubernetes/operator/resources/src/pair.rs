@@ -4,8 +4,7 @@ mod config;
 
 pub use config::PairConfig;
 
-use crate::kind::{any_object, kind};
-use schemars::JsonSchema;
+use crate::kind::kind;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -40,22 +39,24 @@ impl ClusterPair {
 }
 
 /// How to reach the other cluster.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct PairSpec {
     /// A kubeconfig with its credentials inline.
-    #[schemars(schema_with = "any_object")]
+    #[cfg_attr(feature = "schema", schemars(schema_with = "crate::kind::any_object"))]
     pub config: PairConfig,
     /// Empty if both clusters use one storage cluster. Otherwise `token` is a peer token of the other one, unless they are peers already.
     pub options: BTreeMap<String, String>,
     /// Accepted and ignored.
-    #[schemars(schema_with = "any_object")]
+    #[cfg_attr(feature = "schema", schemars(schema_with = "crate::kind::any_object"))]
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub platform_options: Map<String, Value>,
 }
 
 /// A pair's health.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct PairStatus {
     /// Whether the two storage clusters reach each other; NotProvided if there is only one.
@@ -70,7 +71,8 @@ pub struct PairStatus {
 }
 
 /// The state of one half of a pair.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum PairState {
     /// Not checked yet.
     #[default]

@@ -5,7 +5,6 @@ mod pace;
 pub use pace::{Pace, Rhythm};
 
 use crate::kind::kind;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -37,7 +36,8 @@ kind! {
 }
 
 /// A policy as its author wrote it. [`Policy::paces`] validates it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Policy {
     /// Every so many minutes.
@@ -55,7 +55,8 @@ pub struct Policy {
 }
 
 /// Every so many minutes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Interval {
     /// At least 1.
@@ -68,7 +69,8 @@ pub struct Interval {
 }
 
 /// Once a day.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Daily {
     /// Such as 10:14PM, in the operator's time zone.
@@ -84,7 +86,8 @@ pub struct Daily {
 }
 
 /// Once a week.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Weekly {
     /// Such as Sunday or Sun.
@@ -99,7 +102,8 @@ pub struct Weekly {
 }
 
 /// Once a month.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Monthly {
     /// 1 to 31. A shorter month uses its last day.

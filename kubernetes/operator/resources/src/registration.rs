@@ -1,7 +1,6 @@
 //! `ApplicationRegistration`: custom kinds that migrations copy, and how to stop them.
 
-use crate::kind::{any_object, kind};
-use schemars::JsonSchema;
+use crate::kind::kind;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -16,7 +15,8 @@ kind! {
 }
 
 /// One custom kind.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct RegisteredKind {
     /// Its API group.
@@ -34,12 +34,13 @@ pub struct RegisteredKind {
     /// Accepted and ignored.
     pub pods_path: String,
     /// Accepted and ignored.
-    #[schemars(schema_with = "any_object")]
+    #[cfg_attr(feature = "schema", schemars(schema_with = "crate::kind::any_object"))]
     pub stash_strategy: Map<String, Value>,
 }
 
 /// A field that stops an object's pods.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Switch {
     /// Such as spec.replicas or metadata.annotations.example.com/asleep. If empty, there is no such field.

@@ -5,7 +5,6 @@ use crate::kind::kind;
 use crate::migration::MigrationStage;
 use crate::schedule::Hook;
 use jiff::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -30,7 +29,8 @@ kind! {
 }
 
 /// What to restore, and how.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestoreSpec {
     /// A BackupLocation in this namespace.
@@ -66,7 +66,8 @@ pub struct RestoreSpec {
 }
 
 /// What to do with restored objects that the backup lacks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Cleanup {
     /// Keep them.
     None,
@@ -75,7 +76,8 @@ pub enum Cleanup {
 }
 
 /// How far a restore is.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestoreStatus {
     /// The step that it is at. A standby reaches Final only by its activation.
@@ -96,7 +98,7 @@ pub struct RestoreStatus {
     /// The outcome for each volume.
     pub volumes: Vec<RestoreVolumeInfo>,
     /// When it ended.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub finish_timestamp: Option<Timestamp>,
     /// The size of its volumes in bytes.
     pub total_size: i64,
@@ -107,7 +109,7 @@ pub struct RestoreStatus {
     /// Isthmus only: the schedule that wrote that backup.
     pub backup_schedule: String,
     /// Isthmus only: the time of the last backup that it has restored.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub backup_timestamp: Option<Timestamp>,
     /// Isthmus only: it has taken the backup set over, or has tried to.
     pub took_over: bool,
@@ -120,7 +122,8 @@ pub struct RestoreStatus {
 }
 
 /// One volume of a restore.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestoreVolumeInfo {
     /// Its claim.

@@ -1,7 +1,6 @@
 //! `Rule`: commands that run in an application's pods, before or after its volumes are handled.
 
 use crate::kind::kind;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -16,7 +15,8 @@ kind! {
 }
 
 /// The commands for one set of pods.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct RuleItem {
     /// Selects the running pods that have all of these labels. If empty, it selects every running pod.
@@ -28,7 +28,8 @@ pub struct RuleItem {
 }
 
 /// One command.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct RuleAction {
     /// Must be "command".

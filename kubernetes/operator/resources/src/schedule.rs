@@ -5,7 +5,6 @@ use crate::migration::{MigrationSpec, MigrationState};
 use crate::policy::DEFAULT_FOR_MIGRATIONS;
 use crate::{marks, times};
 use jiff::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -56,7 +55,8 @@ impl MigrationSchedule {
 }
 
 /// What to copy, and when.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ScheduleSpec {
     /// What each migration looks like.
@@ -73,7 +73,8 @@ pub struct ScheduleSpec {
 }
 
 /// What each migration looks like.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Template {
     /// What to copy.
@@ -81,7 +82,8 @@ pub struct Template {
 }
 
 /// What to call once the applications have started at a site. If both are set, the command runs first.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Hook {
     /// A program and its arguments, in which {site} becomes the site's name. The operator needs --allow-hook PROGRAM.
@@ -93,7 +95,8 @@ pub struct Hook {
 }
 
 /// A schedule's runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ScheduleStatus {
     /// Oldest first, under Interval, Daily, Weekly and Monthly.
@@ -115,7 +118,8 @@ pub struct ScheduleStatus {
 }
 
 /// The protection and points with which an asynchronous pair's destination fails over without the source.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct FarStatus {
     /// The protection of the volumes; empty if the application has none.
@@ -138,13 +142,14 @@ pub struct FarStatus {
 }
 
 /// The volumes and objects of an application at one time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Point {
     /// Its number in the protection; 0 if the application has no volumes.
     pub number: i64,
     /// When it was cut.
-    #[schemars(with = "String")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub timestamp: Timestamp,
     /// The hash of its objects, which Secrets hold. Empty if none were kept: then the objects in this cluster count.
     pub objects: String,
@@ -164,16 +169,17 @@ impl fmt::Display for Point {
 }
 
 /// One migration or backup of a schedule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Run {
     /// The name of its object.
     pub name: String,
     /// When it started.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub creation_timestamp: Option<Timestamp>,
     /// When it ended.
-    #[schemars(with = "Option<String>")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub finish_timestamp: Option<Timestamp>,
     /// The outcome so far.
     pub status: MigrationState,

@@ -5,7 +5,6 @@
 use isthmus_resources::kind::Kind;
 use jiff::Timestamp;
 use kube::core::{NamespaceResourceScope, ObjectMeta, TypeMeta};
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -250,15 +249,5 @@ impl<const IS_SOURCE: bool> Kind for Replication<IS_SOURCE> {
             },
             ..Self::default()
         }
-    }
-}
-
-/// [`Kind`] asks for a schema, but no definition is ever made from this one.
-impl<const IS_SOURCE: bool> JsonSchema for Replication<IS_SOURCE> {
-    fn schema_name() -> Cow<'static, str> {
-        "Replication".into()
-    }
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({"type": "object"})
     }
 }

@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 const KIND_EXTENSION: &str = "x-kubernetes-group-version-kind";
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
-    let own = &*isthmus_api::openapi::DOCUMENT;
+    let own = &*crate::openapi::DOCUMENT;
     let tie = |name: &str| json!({"group": GROUP, "version": VERSION, "kind": name});
     let mut definitions = Map::new();
     for kind in kind::ALL {
