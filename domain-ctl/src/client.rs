@@ -108,7 +108,7 @@ impl Client {
         requests: impl Iterator<Item = &'a Request<Value>>,
     ) -> Vec<Result<Value, Failure>> {
         let cluster = &self.cluster;
-        let read = |path| cluster.read(path).map_err(|error| failure(path, &error));
+        let read = |path| cluster.read(path).map_err(|error| failure(&error));
         std::thread::scope(|scope| {
             let asked = Vec::from_iter(requests.map(|it| scope.spawn(move || read(&it.path))));
             let ended = asked.into_iter().map(|thread| thread.join());
@@ -125,7 +125,7 @@ impl Client {
 
     fn send<T>(&self, route: Route, request: &Request<T>) -> Result<Value, Failure> {
         let answer = self.cluster.call(route, request);
-        let answer = answer.map_err(|error| failure(&request.path, &error))?.json;
+        let answer = answer.map_err(|error| failure(&error))?.json;
         match request.method {
             Method::GET if route == Route::LastOnly => {}
             // After an unconfirmed answer, the node that a context would learn from may be behind, or dead.
@@ -172,10 +172,9 @@ fn own_user() -> String {
     named.unwrap_or_else(|| format!("uid-{own}"))
 }
 
-/// What an API says of a path that it does not have, in all versions.
-fn unknown(path: &str) -> String {
-    let path = path.split('?').next().unwrap_or_default();
-    format!("there is no {path} in this API")
+/// Whether an address goes on after its port. Then an unknown path is the address's fault, and no sign of an older node.
+fn has_path(address: &str) -> bool {
+    address.split('/').nth(3).is_some()
 }
 
 fn decode<T: DeserializeOwned>(value: Value) -> Result<T, Failure> {
@@ -192,13 +191,11 @@ fn parse<T: DeserializeOwned>(value: Value) -> Result<T, Failure> {
 }
 
 /// The first error that a node gave, else who was tried.
-pub fn failure(path: &str, error: &ClientError) -> Failure {
+pub fn failure(error: &ClientError) -> Failure {
     let said = match error {
         ClientError::Refused(refusal) => Some(refusal.error.clone()),
         ClientError::Nobody(misses) => misses.iter().find_map(|miss| match &miss.cause {
-            Cause::UnknownPath(refusal) if refusal.error.error == unknown(path) => {
-                Some(older(&miss.address))
-            }
+            Cause::UnknownPath(_) if !has_path(&miss.address) => Some(older(&miss.address)),
             Cause::UnknownPath(refusal) | Cause::Unable(refusal) => Some(refusal.error.clone()),
             Cause::NoAnswer(_) | Cause::Foreign(_) => None,
         }),

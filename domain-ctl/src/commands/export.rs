@@ -134,7 +134,7 @@ impl Copy {
                     Err(Stop::Fatal(why)) => return Err(Failure::Plain(format!("error: {why}"))),
                     Err(Stop::Broken(ClientError::Nobody(more))) => misses.extend(more),
                     Err(Stop::Broken(refused)) => {
-                        return Err(client::failure(&request.path, &refused));
+                        return Err(client::failure(&refused));
                     }
                 }
                 if self.position != offset {
@@ -145,7 +145,7 @@ impl Copy {
             if self.header.is_none()
                 || (self.position == offset && self.moved_at.elapsed() >= wanted.timeout)
             {
-                return Err(client::failure(&request.path, &error));
+                return Err(client::failure(&error));
             }
             if self.position == offset {
                 std::thread::sleep(RETRY_PAUSE);

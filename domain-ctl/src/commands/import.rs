@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use crate::output;
 use clap::{Args, Subcommand};
 use isthmus_api::client::ClientError;
+use isthmus_api::fallback::STREAM_BROKE_OFF;
 use isthmus_api::{ApiError, ImportVolume, Job, JobState, Progress, endpoints};
 use isthmus_transfer::stream::{Decoder, Header, Item};
 use std::io::{self, Cursor, IsTerminal, Read};
@@ -97,10 +98,10 @@ pub fn run(client: &Client, Import::Volume(wanted): Import) -> Result<(), Failur
         // The job does not know why the connection broke, or why its stream was refused.
         let own = upload_error.filter(|it| match it.refusal() {
             Some(refusal) => !refusal.error.reason.contains(&job.reason),
-            None => job.reason.starts_with("the stream broke off"),
+            None => job.reason.starts_with(STREAM_BROKE_OFF),
         });
         let own = own.map_or_else(String::new, |it| {
-            format!(" ({})", client::failure(&request.path, &it).into_words())
+            format!(" ({})", client::failure(&it).into_words())
         });
         return Err(Failure::Refused(not_imported().because(job.reason + &own)));
     }

@@ -7,7 +7,8 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::{
-    AcceptHalfRestore, ApiError, JobState, RestoreBegun, RestoreGroup, RestoreVolume, endpoints,
+    AcceptHalfRestore, ApiError, ErrorCode, JobState, RestoreBegun, RestoreGroup, RestoreVolume,
+    endpoints,
 };
 use std::time::Duration;
 
@@ -145,7 +146,7 @@ fn follow(client: &Client, begun: &RestoreBegun, timeout: Duration) -> Result<()
     // Below level 3, only the volume shows its restore.
     let end = waiting::follow("Restoring", timeout, || {
         let now = match client.call(&endpoints::get_volume(volume)) {
-            Err(Failure::Refused(error)) if error.error == format!("volume {volume} not found") => {
+            Err(Failure::Refused(error)) if error.code == Some(ErrorCode::NotFound) => {
                 return Ok(Look::Over(Some("it was deleted meanwhile".to_owned())));
             }
             answer => answer?,

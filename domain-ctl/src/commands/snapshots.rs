@@ -11,8 +11,8 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::{
-    ApiError, CreateSnapshot, DeleteSnapshotQuery, ObservedSnapshot, Progress, SnapshotDeleted,
-    SnapshotList, SnapshotState, VolumeQuery, endpoints,
+    ApiError, CreateSnapshot, DeleteSnapshotQuery, ErrorCode, ObservedSnapshot, Progress,
+    SnapshotDeleted, SnapshotList, SnapshotState, VolumeQuery, endpoints,
 };
 use std::time::Duration;
 use text::SNAPSHOTS;
@@ -70,7 +70,7 @@ pub fn until_ready(client: &Client, name: &str) -> Result<u64, Failure> {
     let mut is_said = false;
     let end = waiting::follow("Taking", TAKEN_WITHIN, || {
         let ObservedSnapshot { snapshot, observed } = match client.call(&request) {
-            Err(Failure::Refused(error)) if error.error == format!("snapshot {name} not found") => {
+            Err(Failure::Refused(error)) if error.code == Some(ErrorCode::NotFound) => {
                 return Ok(Look::Over(Err(untaken
                     .clone()
                     .because("it was deleted meanwhile"))));

@@ -10,7 +10,7 @@ use isthmus_api::endpoint::Request;
 use isthmus_api::{
     ChangePolicy, CreateVolume, DeleteVolumeQuery, DetachVolume, DomainRole, ExpandVolume, Job,
     LabelQuery, LabelVolume, NewVolume, Node, NodeRuntime, PublishVolume, UnpublishVolume, Volume,
-    endpoints,
+    WorkOwner, endpoints,
 };
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -221,10 +221,10 @@ impl Cluster {
         Ok(decode(answer.map_err(|error| trouble(error, |why| why))?)?.values)
     }
 
-    /// The newest job that was begun with this reason, if the cluster still lists it.
-    pub fn job(&self, reason: &str) -> Result<Option<Job>, Trouble> {
+    /// The newest job of this owner, if the cluster still lists it.
+    pub fn job(&self, owner: &WorkOwner) -> Result<Option<Job>, Trouble> {
         let jobs = self.confirmed(&endpoints::list_jobs())?.items;
-        Ok(jobs.into_iter().rfind(|it| it.why == reason))
+        Ok(jobs.into_iter().rfind(|it| it.is_for(owner)))
     }
 
     /// Makes any request.

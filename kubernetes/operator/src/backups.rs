@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   read the objects ▶ preExecRule ▶ group snapshot ▶ postExecRule ▶ one storage job writes both ▶ Final
-//!   └─────────────── a restarted operator repeats all of this ───┘   └─ and finds this by its reason
+//!   └─────────────── a restarted operator repeats all of this ───┘   └─ and finds this by its owner
 //! ```
 //!
 //! * A location is used only after its own password and keys have opened its repository.

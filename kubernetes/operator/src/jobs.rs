@@ -1,8 +1,8 @@
-//! Jobs in the storage cluster. The operator finds its own by their reasons.
+//! Jobs in the storage cluster. The operator finds its own by their owners.
 
 use crate::storage::Storage;
 use crate::workers::LOOK_EVERY;
-use isthmus_api::{CancelJob, Job, JobState, endpoints};
+use isthmus_api::{CancelJob, Job, JobState, WorkOwner, endpoints};
 use isthmus_resources::Error;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -10,10 +10,10 @@ use tokio::time::Instant;
 /// How long [`finish`] waits.
 const SHORT_JOB_MAX: Duration = Duration::from_secs(60);
 
-/// The last job with this reason.
-pub async fn find(storage: &Storage, reason: &str) -> Result<Option<Job>, Error> {
+/// The last job of this owner.
+pub async fn find(storage: &Storage, owner: &WorkOwner) -> Result<Option<Job>, Error> {
     let jobs = storage.confirmed(endpoints::list_jobs()).await?;
-    Ok(jobs.items.into_iter().rfind(|it| it.why == reason))
+    Ok(jobs.items.into_iter().rfind(|it| it.is_for(owner)))
 }
 
 /// Waits until a job that moves no volume data has succeeded.

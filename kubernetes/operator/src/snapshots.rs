@@ -1,7 +1,7 @@
 //! Finds, holds and releases snapshots in the storage cluster.
 
 use crate::storage::Storage;
-use isthmus_api::{ChangeHold, DeleteSnapshotQuery, Snapshot, VolumeQuery, endpoints};
+use isthmus_api::{ChangeHold, DeleteSnapshotQuery, Snapshot, VolumeQuery, WorkOwner, endpoints};
 use isthmus_resources::Error;
 
 /// All of them.
@@ -16,12 +16,17 @@ pub async fn find(storage: &Storage, name: &str) -> Result<Option<Snapshot>, Err
 }
 
 /// Holds it with this tag, unless it has that hold.
-pub async fn hold(storage: &Storage, name: &str, tag: &str, reason: String) -> Result<(), Error> {
+pub async fn hold(
+    storage: &Storage,
+    name: &str,
+    tag: &str,
+    owner: &WorkOwner,
+) -> Result<(), Error> {
     let change = ChangeHold {
         tag: Some(tag.to_owned()),
-        reason,
+        reason: owner.reason(),
     };
-    let request = endpoints::hold_snapshot(name, &change);
+    let request = endpoints::hold_snapshot(name, &change).owned_by(owner);
     storage.call(request).await.map(drop)
 }
 

@@ -34,6 +34,7 @@ mod losses;
 mod machines;
 mod marks;
 mod nodes;
+mod owned;
 mod ownership;
 mod places;
 mod replicas;
@@ -167,6 +168,7 @@ impl Catalog {
             Command::Repository(command) => self.on_repository(command, &request.cause),
             Command::Far(command) => self.on_far(command, &request.cause),
             Command::Upkeep(command) => self.on_upkeep(command, &request.cause),
+            Command::Owned(owner, command) => self.on_owned(owner, command, &request.cause),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }

@@ -6,6 +6,7 @@ mod domain;
 mod far;
 mod job;
 mod node;
+mod owned;
 mod replica;
 mod repository;
 mod schedule;
@@ -19,6 +20,7 @@ pub use domain::{DomainCommand, Newest, UpdateEnd};
 pub use far::{FarCommand, PeerCommand, ProtectionCommand};
 pub use job::{IntakeStep, JobCommand, MoveStep};
 pub use node::{NodeCommand, Start};
+pub use owned::OwnedCommand;
 pub use replica::{ReplicaCommand, Sighting};
 pub use repository::{RepositoryCommand, TaskResult};
 pub use schedule::{DueRun, ScheduleCommand};
@@ -27,6 +29,7 @@ pub use upkeep::UpkeepCommand;
 pub use volume::VolumeCommand;
 
 use crate::answer::RequestId;
+use crate::record::WorkOwner;
 use serde::{Deserialize, Serialize};
 
 /// A command with its id and cause.
@@ -79,6 +82,8 @@ pub enum Command {
     Far(Box<FarCommand>),
     /// About rebuilds, rebalancing, maintenance or capacity.
     Upkeep(Box<UpkeepCommand>),
+    /// Begins a job or places a hold, and records its owner.
+    Owned(Box<WorkOwner>, OwnedCommand),
     /// Changes nothing; proves that the asker reaches the leader.
     Nothing,
 }
@@ -86,5 +91,21 @@ pub enum Command {
 impl From<UpkeepCommand> for Command {
     fn from(command: UpkeepCommand) -> Command {
         Command::Upkeep(Box::new(command))
+    }
+}
+
+impl Command {
+    /// The same command, which also records the owner of its job or hold. A command that takes no owner is unchanged.
+    #[must_use]
+    pub fn owned_by(self, owner: WorkOwner) -> Command {
+        let command = match self {
+            Command::Snapshot(SnapshotCommand::Hold { snapshot, tag }) => {
+                OwnedCommand::Hold(snapshot, tag)
+            }
+            Command::Job(JobCommand::Receive { plan }) => OwnedCommand::Receive(plan),
+            Command::Repository(command) => OwnedCommand::Repository(command),
+            other => return other,
+        };
+        Command::Owned(Box::new(owner), command)
     }
 }

@@ -27,6 +27,7 @@ mod unheard;
 mod upkeep;
 mod volume;
 mod volumes;
+mod work_owner;
 
 pub use crate::job_id::JobId;
 pub use access::{
@@ -74,3 +75,4 @@ pub use volume::{
     UnprotectedInterval, VolumePolicy, VolumeRecord,
 };
 pub use volumes::Volumes;
+pub use work_owner::WorkOwner;

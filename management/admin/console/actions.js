@@ -1,6 +1,6 @@
 // Changes of sites and volumes, each as a button that opens its dialog. They send what domain-ctl sends.
 
-import { change, may, read } from './api.js';
+import { change, codeOf, may, read } from './api.js';
 import { ask, typed } from './dialog.js';
 import { h, speak } from './dom.js';
 import { bytes, command, counted, pairs, parseSize } from './words.js';
@@ -23,8 +23,9 @@ export function deactivate(name, look) {
       isShown: (values, planned) => may('admin') && (values.loss || Boolean(planned?.isLossy)),
     }],
     plan: async (values) => {
-      const { plan, refusal } = await send(values, true);
-      return { heading: 'Dry run: nothing has changed yet', steps: plan, refusal, isLossy: values.loss || refusal?.includes('--accept-data-loss') };
+      const { plan, refusal, refusal_code } = await send(values, true);
+      const isLossy = values.loss || codeOf(refusal_code, refusal) === 'would-lose-data';
+      return { heading: 'Dry run: nothing has changed yet', steps: plan, refusal, isLossy };
     },
     command: (values) => command(['deactivate', 'clusterdomain', name], { wait: true, 'accept-data-loss': values.loss, reason: values.reason }),
     run: (values) => send(values, false).then(() => go('#/')),

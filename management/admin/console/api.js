@@ -18,10 +18,17 @@ export const session = { identity: /** @type {any} */ (null), origin: location.o
 
 /** The cluster said no; no other node would say otherwise. */
 export class Refusal extends Error {
-  constructor(status, { error, reason, next }) {
+  constructor(status, { code, error, reason, next }) {
     super([error, reason].filter(Boolean).join(': '));
-    Object.assign(this, { status, next });
+    Object.assign(this, { status, next, code: codeOf(code, error) });
   }
+}
+
+/** A refusal's code. Nodes of 0.3 send none, so their sentences stand in for the codes that this page needs. */
+export function codeOf(code, text) {
+  if (code) return code;
+  if (text?.startsWith('there is no /')) return 'unknown-path';
+  return text?.includes('--accept-data-loss') ? 'would-lose-data' : undefined;
 }
 
 export const may = (role) => ROLES.indexOf(session.identity.role) >= ROLES.indexOf(role);
@@ -153,4 +160,4 @@ async function request(origin, path, { headers = {}, ...options }) {
 const isDenial = (error) => [401, 403].includes(error.status);
 
 /** A node of an older version does not know every path, but another may. */
-const isFinal = (error) => error instanceof Refusal && error.status < 500 && !error.message.startsWith('there is no /');
+const isFinal = (error) => error instanceof Refusal && error.status < 500 && error.code !== 'unknown-path';

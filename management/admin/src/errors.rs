@@ -4,7 +4,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use isthmus_advice::rejection::Rejection;
-use isthmus_api::ApiError;
+use isthmus_api::{ApiError, ErrorCode};
 
 /// An error and its HTTP code.
 #[derive(Debug)]
@@ -39,7 +39,9 @@ impl HttpError {
 }
 
 impl IntoResponse for HttpError {
-    fn into_response(self) -> Response {
+    fn into_response(mut self) -> Response {
+        let usual = ErrorCode::of_status(self.status.as_u16());
+        self.error.code.get_or_insert(usual);
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer realm=\"isthmus\"")];
         let challenge = (self.status == StatusCode::UNAUTHORIZED).then_some(challenge);
         // For the layer that words it anew for Kubernetes clients.

@@ -10,6 +10,7 @@ use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use isthmus_api::endpoint::{Endpoint, Output, Parser};
+use isthmus_api::{OWNER_HEADER, WorkOwner};
 use isthmus_catalog::{Cause, RequestId};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -71,6 +72,20 @@ impl Call {
     /// 400 when the reason is too long.
     pub fn cause(&self, reason: &str) -> Result<Cause, HttpError> {
         Ok(operator(&self.headers, input::reason(reason)?))
+    }
+
+    /// The owner that the caller names for a new job or hold.
+    ///
+    /// # Errors
+    /// 400 when the header is malformed.
+    pub fn owner(&self) -> Result<Option<WorkOwner>, HttpError> {
+        let owner = self
+            .headers
+            .get(OWNER_HEADER)
+            .map(|it| WorkOwner::from_header(it.as_bytes()));
+        owner
+            .transpose()
+            .map_err(|why| HttpError::field(&format!("header {OWNER_HEADER}"), why))
     }
 }
 

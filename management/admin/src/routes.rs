@@ -15,7 +15,7 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use isthmus_api::endpoint::Endpoint;
-use isthmus_api::{ApiError, endpoints};
+use isthmus_api::{ApiError, ErrorCode, endpoints};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -115,7 +115,9 @@ async fn unknown_path(request: Request) -> HttpError {
     let error = ApiError::new(format!("there is no {} in this API", request.uri().path()));
     HttpError {
         status: StatusCode::NOT_FOUND,
-        error: error.next("see /v1/openapi.json"),
+        error: error
+            .next("see /v1/openapi.json")
+            .with_code(ErrorCode::UnknownPath),
     }
 }
 

@@ -342,6 +342,10 @@ async fn send(memory: &Arc<Memory>, request: Request<Body>) -> (StatusCode, Valu
     let bytes = to_bytes(response.into_body(), 1 << 20).await.unwrap();
     let answer = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
     if method != Method::HEAD && path != "/metrics" {
+        if status.as_u16() >= 400 && !crate::input::is_kubernetes_path(&path) {
+            let code = answer["code"].as_str();
+            assert!(code.is_some_and(|it| it != "other"), "{path}: {answer}");
+        }
         let description = Description::generated();
         let differences = match status.is_success() || !crate::input::is_kubernetes_path(&path) {
             true => {
@@ -787,6 +791,10 @@ pub fn lose_b1(catalog: &mut Catalog, volume: VolumeId, a1: ReplicaId, b1: Repli
 #[tokio::test]
 async fn the_description_names_exactly_the_routes_that_are_there() {
     let memory = Memory::new();
+    let unknown = get(&memory, "/v1/nothing").await.1;
+    assert_eq!(unknown["code"], "unknown-path");
+    // Clients of 0.3 match this sentence.
+    assert_eq!(unknown["error"], "there is no /v1/nothing in this API");
     let document = get(&memory, "/v1/openapi.json").await.1;
     let paths = document["paths"].as_object().unwrap();
     for (path, operations) in paths {

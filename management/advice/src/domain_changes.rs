@@ -4,7 +4,7 @@ use crate::domains::find;
 use crate::facts::Facts;
 use crate::older_copies;
 use crate::rejection::Rejection;
-use isthmus_api::{ApiError, DomainChange, DomainChanged, UpdateAction};
+use isthmus_api::{ApiError, DomainChange, DomainChanged, ErrorCode, UpdateAction};
 use isthmus_catalog::{
     Catalog, Command, DeactivationPlan, DomainCommand, DomainRole, DomainState, Level,
 };
@@ -28,6 +28,7 @@ impl Decision {
             update: None,
             plan,
             refusal: String::new(),
+            refusal_code: None,
         };
         let command = command.map(Command::Domain);
         Decision { answer, command }
@@ -77,6 +78,7 @@ pub fn deactivation(
     let domain = find(&facts.catalog, &name)?;
     let planned = facts.plan_deactivation(domain);
     if change.dry_run {
+        let mut code = Some(ErrorCode::Conflict);
         let (plan, refusal) = match planned {
             Ok(plan) => {
                 let steps = steps(facts, domain, &plan);
@@ -86,6 +88,7 @@ pub fn deactivation(
                 {
                     error.to_string()
                 } else if refused {
+                    code = Some(ErrorCode::WouldLoseData);
                     format!(
                         "these volumes would be left without a reachable in-sync replica: {}; \
                          bring another replica in sync first, or accept the loss with \
@@ -98,9 +101,14 @@ pub fn deactivation(
                 };
                 (steps, refusal)
             }
-            Err(refusal) => (Vec::new(), refusal.to_string()),
+            Err(refusal) => {
+                let error = Rejection::from(refusal).error;
+                code = error.code;
+                (Vec::new(), error.error)
+            }
         };
         let mut decision = Decision::new(name, plan, None);
+        decision.answer.refusal_code = code.filter(|_| !refusal.is_empty());
         decision.answer.refusal = refusal;
         return Ok(decision);
     }
@@ -233,6 +241,7 @@ pub fn already(
         update,
         plan: Vec::new(),
         refusal: String::new(),
+        refusal_code: None,
     })
 }
 

@@ -5,7 +5,7 @@ use crate::observation::reports;
 use crate::rejection::{Rejection, Unavailable};
 use crate::snapshots::flattening;
 use crate::snapshots::names::volume_name;
-use crate::{backups, evacuation};
+use crate::{backups, evacuation, work_owners};
 use isthmus_api::{
     ApiError, Finding, Job, JobKind, JobList, JobState, MoveState, ObservedJob, Progress,
     ReplicaMove, VerdictLevel,
@@ -141,6 +141,7 @@ fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
         worker: record.worker.map(|node| facts.node_name(node)),
         who: record.who.clone(),
         why: record.why.clone(),
+        owner: work_owners::of_job(record),
         begun_ms: record.begun_ms,
         cancelled_by: record.cancelled_by.clone(),
         blocked_since_ms: record.blocked_since_ms,

@@ -54,3 +54,4 @@ pub mod verdict;
 pub mod versions;
 pub mod volume_recovery;
 pub mod volumes;
+pub mod work_owners;

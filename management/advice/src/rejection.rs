@@ -1,6 +1,6 @@
 //! Why a planner refuses a request.
 
-use isthmus_api::ApiError;
+use isthmus_api::{ApiError, ErrorCode};
 use isthmus_catalog::Refusal;
 
 /// kvdb can't be asked now: no majority of its voters answers in time.
@@ -95,7 +95,11 @@ impl From<Refusal> for Rejection {
             Refusal::NotFormed => RejectionKind::Unavailable,
             _ => RejectionKind::Conflict,
         };
-        let error = ApiError::new(refusal.to_string());
+        let code = match refusal {
+            Refusal::WouldLose { .. } => ErrorCode::WouldLoseData,
+            _ => ErrorCode::of_status(kind.status()),
+        };
+        let error = ApiError::new(refusal.to_string()).with_code(code);
         Rejection { kind, error }
     }
 }

@@ -148,9 +148,7 @@ impl Client {
         let (method, path) = (&request.method, &request.path);
         let read_at = |index| self.race(&[index], &self.question(path), wins_a_read);
         let json = match route {
-            _ if method != Method::GET => {
-                self.change(route, method.clone(), path, request.body.clone())
-            }
+            _ if method != Method::GET => self.change_by(route, &self.question_of_request(request)),
             Route::AwakeFirst | Route::InTurn => self.read(path),
             Route::LastOnly => read_at(self.last.load(Ordering::Relaxed)).best(),
             Route::FirstOnly => read_at(0).best(),
@@ -190,12 +188,15 @@ impl Client {
         path: &str,
         body: Option<String>,
     ) -> Result<Value, ClientError> {
-        let question = self.question_of_change(method, path, body);
+        self.change_by(route, &self.question_of_change(method, path, body, None))
+    }
+
+    fn change_by(&self, route: Route, question: &Question) -> Outcome {
         match route {
-            Route::AwakeFirst => self.change_at(self.awake_first(), &question),
-            Route::InTurn => self.change_at(self.in_turn(), &question),
-            Route::LastOnly => self.change_at([self.last.load(Ordering::Relaxed)], &question),
-            Route::FirstOnly => self.change_at([0], &question),
+            Route::AwakeFirst => self.change_at(self.awake_first(), question),
+            Route::InTurn => self.change_at(self.in_turn(), question),
+            Route::LastOnly => self.change_at([self.last.load(Ordering::Relaxed)], question),
+            Route::FirstOnly => self.change_at([0], question),
         }
     }
 
@@ -214,15 +215,22 @@ impl Client {
     fn stream_at<T>(&self, index: usize, request: &Request<T>) -> StreamRequest {
         StreamRequest {
             address: self.addresses[index].clone(),
-            question: self.question_of_change(
-                request.method.clone(),
-                &request.path,
-                request.body.clone(),
-            ),
+            question: self.question_of_request(request),
         }
     }
 
-    fn question_of_change(&self, method: Method, path: &str, body: Option<String>) -> Question {
+    fn question_of_request<T>(&self, request: &Request<T>) -> Question {
+        let (body, owner) = (request.body.clone(), request.owner.clone());
+        self.question_of_change(request.method.clone(), &request.path, body, owner)
+    }
+
+    fn question_of_change(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<String>,
+        owner: Option<String>,
+    ) -> Question {
         let number = self.changes.fetch_add(1, Ordering::Relaxed);
         let mut question = self.question(path);
         question.change = Some(Change {
@@ -230,6 +238,7 @@ impl Client {
             id: format!("{:016x}-{number}", self.random),
             is_retry: false,
             caller: self.options.caller.clone(),
+            owner,
             body,
         });
         question

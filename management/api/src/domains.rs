@@ -1,5 +1,6 @@
 //! Cluster domains: their state, and the updates that change it.
 
+use crate::error::ErrorCode;
 use crate::observed::Observed;
 use serde::{Deserialize, Serialize};
 
@@ -175,6 +176,9 @@ pub struct DomainChanged {
     pub plan: Vec<String>,
     /// A dry run only: why it would be refused now; empty when it would not.
     pub refusal: String,
+    /// The code of that refusal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refusal_code: Option<ErrorCode>,
 }
 
 /// Moves the primaries of all volumes out of a domain.

@@ -1,6 +1,7 @@
 //! The macro behind the table of [`endpoints`](crate::endpoints), and the types that it expands to.
 
 use crate::credentials::AccessRole;
+use crate::work_owner::WorkOwner;
 #[cfg(feature = "schema")]
 use schemars::{Schema, SchemaGenerator};
 use serde::Serialize;
@@ -100,6 +101,8 @@ pub struct Request<T> {
     pub path: String,
     /// The body, as JSON.
     pub body: Option<String>,
+    /// The value of [`crate::OWNER_HEADER`].
+    pub(crate) owner: Option<String>,
     response: PhantomData<fn() -> T>,
 }
 
@@ -113,6 +116,7 @@ impl<T> Request<T> {
             method: operation.method,
             path,
             body: None,
+            owner: None,
             response: PhantomData,
         }
     }
@@ -130,6 +134,13 @@ impl<T> Request<T> {
         self
     }
 
+    /// Names the owner of the job or hold that this request creates. Its reason must be [`WorkOwner::reason`].
+    #[must_use]
+    pub fn owned_by(mut self, owner: &WorkOwner) -> Request<T> {
+        self.owner = Some(owner.to_header());
+        self
+    }
+
     /// The same request, whose response keeps the fields that this version does not know.
     #[must_use]
     pub fn untyped(self) -> Request<serde_json::Value> {
@@ -137,6 +148,7 @@ impl<T> Request<T> {
             method: self.method,
             path: self.path,
             body: self.body,
+            owner: self.owner,
             response: PhantomData,
         }
     }

@@ -1,5 +1,7 @@
 //! Holds, which keep snapshots from being deleted.
 
+use crate::fallback;
+use crate::work_owner::WorkOwner;
 use serde::{Deserialize, Serialize};
 
 /// One hold on a snapshot.
@@ -12,8 +14,19 @@ pub struct Hold {
     pub who: String,
     /// Their reason; may be empty.
     pub why: String,
+    /// The object that it exists for, if one is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<WorkOwner>,
     /// When, in ms since 1970.
     pub since_ms: u64,
+}
+
+impl Hold {
+    /// Whether it is for this owner and task.
+    #[must_use]
+    pub fn is_for(&self, owner: &WorkOwner) -> bool {
+        fallback::is_for(self.owner.as_ref(), &self.why, owner)
+    }
 }
 
 /// Places or ends a hold.

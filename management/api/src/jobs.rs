@@ -1,8 +1,10 @@
 //! Jobs: long operations that the cluster finishes by itself.
 
 use crate::evacuation::ReplicaMove;
+use crate::fallback;
 use crate::observed::Observed;
 use crate::progress::Progress;
+use crate::work_owner::WorkOwner;
 use serde::{Deserialize, Serialize};
 
 /// The kind of a job.
@@ -72,6 +74,9 @@ pub struct Job {
     pub who: String,
     /// Their reason; may be empty.
     pub why: String,
+    /// The object that it exists for, if one is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<WorkOwner>,
     /// When the job began, in ms since 1970.
     pub begun_ms: u64,
     /// Who cancelled the job; null if nobody did.
@@ -136,6 +141,20 @@ pub struct FlattenVolume {
     pub force: bool,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
+}
+
+impl Job {
+    /// Whether it is for this owner and task.
+    #[must_use]
+    pub fn is_for(&self, owner: &WorkOwner) -> bool {
+        fallback::is_for(self.owner.as_ref(), &self.why, owner)
+    }
+
+    /// Whether it is for any task of this Kubernetes object.
+    #[must_use]
+    pub fn belongs_to(&self, object: &WorkOwner) -> bool {
+        fallback::belongs_to(self.owner.as_ref(), &self.why, object)
+    }
 }
 
 impl JobKind {

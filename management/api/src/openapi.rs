@@ -2,7 +2,7 @@
 
 use crate::endpoint::{Endpoint, Operation};
 use crate::kubectl::KubernetesStatus;
-use crate::{ApiError, CALLER_HEADER, REQUEST_ID_HEADER, endpoints};
+use crate::{ApiError, CALLER_HEADER, OWNER_HEADER, REQUEST_ID_HEADER, endpoints};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{Schema, SchemaGenerator};
@@ -46,6 +46,9 @@ pub static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
                 "requestId": {"name": REQUEST_ID_HEADER, "in": "header", "schema": {"type": "string"},
                     "description": "16 hex digits, '-' and a decimal number. A repeat with the same ID, at any node, is applied once. \
                         Add the header isthmus-retry to a repeat: from level 4, its refusal then also cancels the earlier attempts."},
+                "owner": {"name": OWNER_HEADER, "in": "header", "schema": {"type": "string"},
+                    "description": "The owner of the new job or hold: the fields of a WorkOwner, encoded as a query, such as \
+                        kind=script&name=nightly. Stored from level 4."},
                 "caller": {"name": CALLER_HEADER, "in": "header", "schema": {"type": "string"},
                     "description": "The caller's self-reported name, such as anna@desk-7, shown in the audit trail as operator (anna@desk-7). \
                         The first 64 characters are kept; any outside a-z A-Z 0-9 . _ @ : / + - becomes _. It affects no decision, and is \
@@ -68,6 +71,7 @@ fn operation(
     if is_change && !is_kubectl {
         let header = |name| json!({"$ref": format!("#/components/parameters/{name}")});
         parameters.extend(["requestId", "caller"].map(header));
+        parameters.extend(takes_owner(it).then(|| header("owner")));
     }
     let role = match it.is_for_peers {
         true => json!("peer"),
@@ -125,6 +129,20 @@ fn operation(
         out["responses"]["200"]["content"]["text/event-stream"]["schema"]["type"] = "string".into();
     }
     out
+}
+
+/// Whether the endpoint reads [`OWNER_HEADER`].
+fn takes_owner(it: &Operation) -> bool {
+    [
+        endpoints::hold_snapshot::OPERATION.id,
+        endpoints::create_backup::OPERATION.id,
+        endpoints::delete_backup::OPERATION.id,
+        endpoints::restore_backup::OPERATION.id,
+        endpoints::check_repository::OPERATION.id,
+        endpoints::prune_repository::OPERATION.id,
+        endpoints::take_over_set::OPERATION.id,
+    ]
+    .contains(&it.id)
 }
 
 /// The parameters of the path and the query. In a path, an `id` is a number.

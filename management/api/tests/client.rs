@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that can't go on fails")]
 
 use isthmus_api::client::{CHECK_PATH, Client, ClientError, Method, Options, Route};
-use isthmus_api::{RevokeQuery, endpoints};
+use isthmus_api::{RevokeQuery, WorkOwner, endpoints};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -143,5 +143,22 @@ fn a_text_stays_one_value_of_a_query() {
     assert_eq!(
         request.path,
         "/v1/credentials/x?reason=a%2Bb%20%26id%3D%C3%A9%23"
+    );
+}
+
+#[test]
+fn an_owner_travels_in_a_header() {
+    let client = client(&[node(|head, stream| {
+        let owner = head
+            .lines()
+            .find_map(|it| it.strip_prefix("isthmus-owner: "));
+        reply(stream, 200, &json!(owner));
+    })]);
+    let owner = WorkOwner::object("Kind", "shop", "db", "u1").with_task("a&b=ü\n");
+    let request = endpoints::delete_backup("1", &Default::default()).owned_by(&owner);
+    let sent = client.call(Route::InTurn, &request.untyped()).unwrap().json;
+    assert_eq!(
+        WorkOwner::from_header(sent.as_str().unwrap().as_bytes()),
+        Ok(owner)
     );
 }

@@ -4,7 +4,7 @@ use crate::csi::requests::{
     MIB, SOON, delete_volume, deletion, fill, filling, from_source, snapshot,
 };
 use crate::csi::used::Used;
-use isthmus_api::{BackupList, SnapshotList};
+use isthmus_api::{BackupList, JobList, SnapshotList, WorkOwner};
 use isthmus_csi_interface::v1::*;
 use std::fs;
 use tests::Node;
@@ -89,9 +89,12 @@ fn a_backup_has_the_content_of_the_first_call_and_is_restored_in_another_cluster
             .items
             .iter()
             .flat_map(|it| &it.holds)
-            .all(|it| it.tag == "backup"),
+            .all(|it| it.tag == "backup" && it.owner == Some(WorkOwner::new("backups", ""))),
         "{local:?}"
     );
+    let jobs: JobList = near.get(&["get", "jobs"]).unwrap();
+    let owner = Some(WorkOwner::new("csi-snapshot", "nightly:nas"));
+    assert!(jobs.items.iter().any(|it| it.owner == owner), "{jobs:?}");
     delete_volume(&driver, "demo");
 
     let there = Driver::start(&far, Node::A1);

@@ -14,7 +14,7 @@ use crate::snapshots::{backups, local};
 use crate::{labels, names, waiting};
 use isthmus_api::{
     BackupChoice, ChangePolicy, CloneVolume, DeleteVolumeQuery, Durability, NewVolume,
-    RestoreBackup, RestoredVolume, Volume, endpoints,
+    RestoreBackup, RestoredVolume, Volume, WorkOwner, endpoints,
 };
 use isthmus_csi_interface::v1::VolumeContentSource;
 use isthmus_csi_interface::v1::volume_content_source::Type;
@@ -121,9 +121,9 @@ impl Wanted<'_> {
         )
     }
 
-    /// The reason by which the restore's job is found.
-    fn reason(&self) -> String {
-        format!("CSI volume {} from {}", self.name, self.source)
+    /// The owner of the restore's job.
+    fn owner(&self) -> WorkOwner {
+        WorkOwner::new(WorkOwner::CSI_VOLUME, self.name).with_task(&self.source.to_string())
     }
 
     fn begin(&self) -> Result<Volume, Status> {
@@ -198,10 +198,10 @@ impl Wanted<'_> {
                 from: Some(origin.to_owned()),
                 labels: None,
             }],
-            reason: self.reason(),
+            reason: self.owner().reason(),
             ..RestoreBackup::default()
         };
-        cluster.call(&endpoints::restore_backup(repository, &restore))?;
+        cluster.call(&endpoints::restore_backup(repository, &restore).owned_by(&self.owner()))?;
         Ok(())
     }
 
@@ -230,7 +230,7 @@ impl Wanted<'_> {
         let (cluster, mark) = (&self.driver.cluster, format!("restoring-{}", self.mark()));
         // The cluster forgets old jobs, so the job's evidence moves to the label.
         if volume.labels.get(labels::SOURCE) != Some(&mark) {
-            let job = cluster.job(&self.reason())?;
+            let job = cluster.job(&self.owner())?;
             if job.is_none_or(|it| it.ended_ms.is_some_and(|ms| ms < volume.created_ms)) {
                 return Err(other_source(self.name));
             }
@@ -335,7 +335,7 @@ impl Wanted<'_> {
     }
 
     fn job_told(&self) -> String {
-        let job = self.driver.cluster.job(&self.reason()).ok().flatten();
+        let job = self.driver.cluster.job(&self.owner()).ok().flatten();
         job.map_or_else(
             || "see domain-ctl get events".to_owned(),
             |it| backups::told(&it),

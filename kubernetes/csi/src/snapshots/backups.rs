@@ -83,8 +83,8 @@ pub fn ensure(
     repository: &str,
     take: impl FnOnce() -> Result<Found, Status>,
 ) -> Result<Found, Status> {
-    let reason = local::reason(&id(name, repository));
-    let job = cluster.job(&reason)?;
+    let owner = local::owner(&id(name, repository));
+    let job = cluster.job(&owner)?;
     let is_running = job.as_ref().is_some_and(|it| it.ended_ms.is_none());
     if !is_running && let Some(backup) = find(cluster, name, repository)?.last() {
         if let Some(snapshot) = pending(cluster, name, repository)? {
@@ -98,10 +98,10 @@ pub fn ensure(
         let wanted = CreateBackup {
             repository: repository.to_owned(),
             snapshot: Some(name.to_owned()),
-            reason,
+            reason: owner.reason(),
             ..CreateBackup::default()
         };
-        match cluster.call(&endpoints::create_backup(&wanted)) {
+        match cluster.call(&endpoints::create_backup(&wanted).owned_by(&owner)) {
             Ok(_) => {}
             Err(trouble @ Trouble::Unavailable(_)) => return Err(trouble.into()),
             Err(trouble) => {
@@ -128,7 +128,7 @@ pub fn ensure(
 /// Deletes the backup, or stops it from being written.
 pub fn delete(cluster: &Cluster, name: &str, repository: &str) -> Result<(), Status> {
     if let Some(job) = cluster
-        .job(&local::reason(&id(name, repository)))?
+        .job(&local::owner(&id(name, repository)))?
         .filter(|it| it.ended_ms.is_none())
     {
         match cluster.call(&endpoints::cancel_job(&job.id, &CancelJob::default())) {
@@ -192,9 +192,9 @@ fn ended(cluster: &Cluster, job: &Job) -> Result<Job, Status> {
 
 /// The snapshot that the driver holds for this backup.
 fn pending(cluster: &Cluster, name: &str, repository: &str) -> Result<Option<Snapshot>, Trouble> {
-    let reason = local::reason(&id(name, repository));
+    let owner = local::owner(&id(name, repository));
     Ok(local::find(cluster, name)?
-        .filter(|it| local::own_hold(it).is_some_and(|it| it.why == reason)))
+        .filter(|it| local::own_hold(it).is_some_and(|it| it.is_for(&owner))))
 }
 
 fn id(name: &str, repository: &str) -> SnapshotId {

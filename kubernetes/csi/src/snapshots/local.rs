@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, Trouble, optional};
 use crate::waiting;
 use isthmus_api::{
     ChangeHold, CreateSnapshot, DeleteSnapshotQuery, Hold, Snapshot, SnapshotState, VolumeQuery,
-    endpoints,
+    WorkOwner, endpoints,
 };
 use std::collections::BTreeSet;
 use tonic::Status;
@@ -60,7 +60,7 @@ pub fn found(snapshot: &Snapshot) -> Found {
     }
 }
 
-/// The driver's hold on the snapshot. Its reason is [`reason`].
+/// The driver's hold on the snapshot. Its owner is [`owner`].
 pub fn own_hold(snapshot: &Snapshot) -> Option<&Hold> {
     snapshot
         .holds
@@ -68,9 +68,9 @@ pub fn own_hold(snapshot: &Snapshot) -> Option<&Hold> {
         .find(|it| [SINGLE_TAG, GROUP_TAG].contains(&it.tag.as_str()))
 }
 
-/// The reason that the driver gives for a snapshot's hold and for its backup's job.
-pub fn reason(id: &SnapshotId) -> String {
-    format!("CSI snapshot {id}")
+/// The owner of a snapshot's hold and of its backup's job.
+pub fn owner(id: &SnapshotId) -> WorkOwner {
+    WorkOwner::new(WorkOwner::CSI_SNAPSHOT, &id.to_string())
 }
 
 /// The held snapshot of these volumes.
@@ -85,7 +85,7 @@ pub fn ensure(
     if let Some(snapshot) = find(cluster, name)? {
         found(&snapshot).check_volumes(volumes)?;
         match own_hold(&snapshot) {
-            Some(hold) if hold.why == reason(id) => return Ok(found(&snapshot)),
+            Some(hold) if hold.is_for(&owner(id)) => return Ok(found(&snapshot)),
             Some(_) => {
                 return Err(Status::already_exists(format!(
                     "snapshot {name} already exists with a different repository"
@@ -117,10 +117,10 @@ fn hold(cluster: &Cluster, id: &SnapshotId, kind: Kind, snapshot: &Snapshot) -> 
     };
     let change = ChangeHold {
         tag: Some(tag.to_owned()),
-        reason: reason(id),
+        reason: owner(id).reason(),
     };
     if cluster
-        .call(&endpoints::hold_snapshot(&id.name, &change))?
+        .call(&endpoints::hold_snapshot(&id.name, &change).owned_by(&owner(id)))?
         .id
         != snapshot.id
     {

@@ -6,7 +6,7 @@ use crate::site::{Site, namespace_of};
 use crate::snapshots;
 use crate::workers::LOOK_EVERY;
 use isthmus_api::{
-    BackupFiles, CreateBackup, CreateSnapshot, Job, Snapshot, SnapshotState, endpoints,
+    BackupFiles, CreateBackup, CreateSnapshot, Job, Snapshot, SnapshotState, WorkOwner, endpoints,
 };
 use isthmus_applications::archive::{self, Archive};
 use isthmus_applications::rules::{Names, Rules};
@@ -62,15 +62,16 @@ pub async fn begin(
 
     let now = Timestamp::now().as_millisecond();
     let volumes = BTreeSet::from_iter(archive.claims().into_iter().map(|it| it.handle));
+    let owner = names::owner(backup);
     let wanted = CreateSnapshot {
         name: format!(
             "{}{now}",
             names::snapshots_of(&names::own(site).await?, backup)
         ),
         volumes: Vec::from_iter(volumes),
-        reason: names::reason(backup),
+        reason: owner.reason(),
     };
-    let snapshot = between_rules(site, backup, rules, take(site, &wanted)).await?;
+    let snapshot = between_rules(site, backup, rules, take(site, &wanted, &owner)).await?;
     describe(&mut backup.status, &archive, snapshot.as_ref());
     enter(site, backup, Stage::Volumes, "starting the storage's job").await?;
     // A failover or a restore may have begun meanwhile.
@@ -100,7 +101,7 @@ pub async fn begin(
     };
     Ok(site
         .storage
-        .call(endpoints::create_backup(&wanted))
+        .call(endpoints::create_backup(&wanted).owned_by(&owner))
         .await?
         .job)
 }
@@ -129,7 +130,12 @@ pub async fn release(site: &Site, backup: &ApplicationBackup) -> Result<(), Erro
     for snapshot in snapshots::all(&site.storage).await? {
         if snapshot.name.starts_with(&prefix) {
             snapshots::release(&site.storage, &snapshot, names::HOLD_TAG).await?;
-            snapshots::delete_unheld(&site.storage, &snapshot.name, &names::reason(backup)).await?;
+            snapshots::delete_unheld(
+                &site.storage,
+                &snapshot.name,
+                &names::owner(backup).reason(),
+            )
+            .await?;
         }
     }
     Ok(())
@@ -224,7 +230,11 @@ async fn between_rules<T>(
 }
 
 /// Takes and holds the snapshot; none if there are no volumes.
-async fn take(site: &Site, wanted: &CreateSnapshot) -> Result<Option<Snapshot>, Error> {
+async fn take(
+    site: &Site,
+    wanted: &CreateSnapshot,
+    owner: &WorkOwner,
+) -> Result<Option<Snapshot>, Error> {
     if wanted.volumes.is_empty() {
         return Ok(None);
     }
@@ -234,7 +244,7 @@ async fn take(site: &Site, wanted: &CreateSnapshot) -> Result<Option<Snapshot>, 
     loop {
         match snapshots::find(storage, name).await? {
             Some(it) if it.state == SnapshotState::Ready => {
-                snapshots::hold(storage, name, names::HOLD_TAG, wanted.reason.clone()).await?;
+                snapshots::hold(storage, name, names::HOLD_TAG, owner).await?;
                 return Ok(Some(it));
             }
             Some(it) if it.state == SnapshotState::Taking && Instant::now() < deadline => {

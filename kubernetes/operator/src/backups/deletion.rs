@@ -69,15 +69,20 @@ async fn attempt(site: &Site, backup: &mut ApplicationBackup) -> Result<Option<S
             "its namespace or its definition is being deleted".to_owned(),
         ));
     }
-    let (reason, mirrored) = (names::reason(backup), marks::get(backup, MIRROR_OF));
+    let (owner, mirrored) = (names::owner(backup), marks::get(backup, MIRROR_OF));
     if backup.status.stage == MigrationStage::Final && backup.status.trigger_timestamp.is_none() {
         // It was refused before it read anything.
         return Ok(None);
     }
-    if let Some(job) = jobs::find(&site.storage, &reason).await?
+    if let Some(job) = jobs::find(&site.storage, &owner).await?
         && job.ended_ms.is_none()
     {
-        jobs::cancel(&site.storage, &job, format!("{reason} was deleted")).await?;
+        jobs::cancel(
+            &site.storage,
+            &job,
+            format!("{} was deleted", owner.reason()),
+        )
+        .await?;
         return Err(Error::Passing(jobs::described(&job)));
     }
     if backup.spec.reclaim_policy == Disposal::Retain {

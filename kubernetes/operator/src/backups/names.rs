@@ -3,7 +3,7 @@
 use super::sets;
 use crate::names::hash;
 use crate::site::Site;
-use crate::workers::subject;
+use isthmus_api::WorkOwner;
 use isthmus_resources::kind::Kind;
 use isthmus_resources::{ApplicationBackup, Error};
 use kube::ResourceExt;
@@ -26,7 +26,11 @@ pub fn snapshots_of(own: &str, backup: &ApplicationBackup) -> String {
     format!("{own}{:.24}-", hash(&[&backup.uid().unwrap_or_default()]))
 }
 
-/// An object's reason for the audit trail, by which its job is found again.
-pub fn reason(object: &impl Kind) -> String {
-    format!("{} ({})", subject(object), object.uid().unwrap_or_default())
+/// An object as the owner of its jobs and holds.
+pub fn owner<K: Kind>(object: &K) -> WorkOwner {
+    let (namespace, uid) = (
+        object.namespace().unwrap_or_default(),
+        object.uid().unwrap_or_default(),
+    );
+    WorkOwner::object(&K::kind(&()), &namespace, &object.name_any(), &uid)
 }

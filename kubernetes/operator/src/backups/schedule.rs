@@ -135,7 +135,7 @@ impl Worker {
                 site,
                 &repository,
                 &sets::name(&namespace, &name),
-                names::reason(schedule),
+                &names::owner(schedule),
             )
             .await?;
             let text = "This cluster writes the schedule's backups now";

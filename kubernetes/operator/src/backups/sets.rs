@@ -2,7 +2,7 @@
 
 use crate::jobs;
 use crate::site::Site;
-use isthmus_api::{BackupSetQuery, TakeOverSet, endpoints};
+use isthmus_api::{BackupSetQuery, TakeOverSet, WorkOwner, endpoints};
 use isthmus_resources::Error;
 use k8s_openapi::api::core::v1::Namespace;
 
@@ -42,16 +42,16 @@ pub async fn take_over(
     site: &Site,
     repository: &str,
     set: &str,
-    reason: String,
+    owner: &WorkOwner,
 ) -> Result<(), Error> {
     let wanted = TakeOverSet {
         set: set.to_owned(),
         writer: Some(writer(site).await?),
-        reason,
+        reason: owner.reason(),
     };
     let begun = site
         .storage
-        .call(endpoints::take_over_set(repository, &wanted))
+        .call(endpoints::take_over_set(repository, &wanted).owned_by(owner))
         .await?;
     jobs::finish(&site.storage, begun.job).await
 }

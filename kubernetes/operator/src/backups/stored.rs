@@ -132,14 +132,15 @@ pub(super) async fn delete(
             .get_or_insert(times::now() + PRUNE_AFTER);
     })
     .await?;
+    let owner = names::owner(object).with_task("deletion");
     let query = BackupQuery {
         repository: Some(stored.backup.repository.clone()),
         writer: Some(sets::writer(site).await?),
-        reason: format!("{}: deletion", names::reason(object)),
+        reason: owner.reason(),
     };
     let begun = site
         .storage
-        .call(endpoints::delete_backup(&stored.backup.id, &query))
+        .call(endpoints::delete_backup(&stored.backup.id, &query).owned_by(&owner))
         .await?;
     jobs::finish(&site.storage, begun.job).await
 }

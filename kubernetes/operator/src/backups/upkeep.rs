@@ -92,14 +92,15 @@ async fn prune(site: &Site, location: &BackupLocation, repository: &str) -> Resu
     else {
         return Ok(());
     };
-    let (namespace, reason) = (
+    let (namespace, owner) = (
         namespace_of(location),
-        format!("{}: due at {due}", names::reason(location)),
+        names::owner(location).with_task(&format!("due at {due}")),
     );
-    let next = match jobs::find(&site.storage, &reason).await? {
+    let next = match jobs::find(&site.storage, &owner).await? {
         None => {
+            let reason = owner.reason();
             let request = endpoints::prune_repository(repository, &PruneRepository { reason });
-            return site.storage.call(request).await.map(drop);
+            return site.storage.call(request.owned_by(&owner)).await.map(drop);
         }
         Some(job) if job.ended_ms.is_none() => return Ok(()),
         Some(job) if job.state == JobState::Succeeded => None,

@@ -152,7 +152,7 @@ async fn step(
     let (namespace, location) = (namespace_of(backup), backup.spec.backup_location.clone());
     admission::check_spec(site, &namespace, &backup.spec)?;
     // In this order, a backup that completes meanwhile is not begun again.
-    let job = jobs::find(&site.storage, &names::reason(backup)).await?;
+    let job = jobs::find(&site.storage, &names::owner(backup)).await?;
     *has_job = job.is_some();
     if let Some(job) = job.as_ref().filter(|it| it.ended_ms.is_none()) {
         return follow(site, job).await;

@@ -20,7 +20,8 @@ pub async fn choose(record: &Record<'_>, repository: &str, jobs: &[Job]) -> Resu
     // A standby finishes one backup before it turns to the next, however fast they come.
     let has_filled = status.volumes_from.is_empty()
         && jobs.last().is_some_and(|it| {
-            it.state == JobState::Succeeded && it.why == record.reason(&status.backup_path)
+            it.state == JobState::Succeeded
+                && it.is_for(&record.owner().with_task(&status.backup_path))
         });
     let is_fixed = status.committed
         || !record.is_standby()

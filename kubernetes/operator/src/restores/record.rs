@@ -1,7 +1,7 @@
 //! One ApplicationRestore during one attempt: its object, and its jobs in the storage cluster.
 
 use crate::site::{Site, namespace_of};
-use isthmus_api::{Job, endpoints};
+use isthmus_api::{Job, WorkOwner, endpoints};
 use isthmus_resources::cluster::edit_status;
 use isthmus_resources::{ApplicationRestore, Error};
 use kube::{Api, ResourceExt};
@@ -52,27 +52,28 @@ impl Record<'_> {
         spec.sync_restore_with_new_backups && !spec.activate && !status.committed
     }
 
-    /// The reason for the audit trail, by which its jobs are found.
+    /// The restore as the owner of its jobs.
+    pub fn owner(&self) -> WorkOwner {
+        let (namespace, name) = (namespace_of(&self.restore), self.restore.name_any());
+        WorkOwner::object("ApplicationRestore", &namespace, &name, &self.uid())
+    }
+
+    /// The reason for the audit trail.
     pub fn reason(&self, work: &str) -> String {
-        format!(
-            "ApplicationRestore {}/{:.100} ({}): {work}",
-            namespace_of(&self.restore),
-            self.restore.name_any(),
-            self.uid()
-        )
+        self.owner().with_task(work).reason()
     }
 
     /// Its jobs, oldest first.
     pub async fn jobs(&self) -> Result<Vec<Job>, Error> {
-        let (mut jobs, prefix) = (
+        let (mut jobs, owner) = (
             self.site
                 .storage
                 .confirmed(endpoints::list_jobs())
                 .await?
                 .items,
-            self.reason(""),
+            self.owner(),
         );
-        jobs.retain(|it| it.why.starts_with(&prefix));
+        jobs.retain(|it| it.belongs_to(&owner));
         Ok(jobs)
     }
 

@@ -26,9 +26,9 @@ pub async fn ensure(
     set: &str,
     jobs: &[Job],
 ) -> Result<(), Halt> {
-    let (state, reason) = (
+    let (state, owner) = (
         state(record, repository, set).await?,
-        record.reason("activation"),
+        record.owner().with_task("activation"),
     );
     if state.is_ours {
         return Ok(());
@@ -36,7 +36,7 @@ pub async fn ensure(
     if record.restore.status.committed
         || jobs
             .iter()
-            .any(|it| it.why == reason && it.state == JobState::Succeeded)
+            .any(|it| it.is_for(&owner) && it.state == JobState::Succeeded)
     {
         return Err(Halt::Ended(format!(
             "BackupCollision: {} has taken backup set {set} over during this activation, so it has ended; make sure that only one hub runs",
@@ -49,12 +49,12 @@ pub async fn ensure(
     let wanted = TakeOverSet {
         set: set.to_owned(),
         writer: Some(sets::writer(record.site).await?),
-        reason,
+        reason: owner.reason(),
     };
     let begun = record
         .site
         .storage
-        .call(endpoints::take_over_set(repository, &wanted))
+        .call(endpoints::take_over_set(repository, &wanted).owned_by(&owner))
         .await?;
     Err(Halt::Waiting(described(&begun.job)))
 }

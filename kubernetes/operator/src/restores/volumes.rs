@@ -19,13 +19,13 @@ pub async fn fill(
     volumes: &[NewVolume],
     jobs: &[Job],
 ) -> Result<(), Halt> {
-    let (storage, reason) = (&record.site.storage, record.reason(&backup.id));
+    let (storage, owner) = (&record.site.storage, record.owner().with_task(&backup.id));
     let mut wanted = Vec::from_iter(volumes.iter().filter(|it| !it.is_retained));
     let existing = storage.volumes().await?;
     let last = jobs.iter().rfind(|it| it.kind == JobKind::Restore);
     let status = &mut record.restore.status;
     let is_current = status.volumes_from == backup.id
-        || last.is_some_and(|it| it.why == reason && it.state == JobState::Succeeded);
+        || last.is_some_and(|it| it.is_for(&owner) && it.state == JobState::Succeeded);
     let is_whole = |it: &&NewVolume| {
         existing
             .get(&it.target.handle)
@@ -62,11 +62,11 @@ pub async fn fill(
         volumes: volumes.collect(),
         in_place,
         discard_previous: in_place,
-        reason,
+        reason: owner.reason(),
         ..RestoreBackup::default()
     };
     let begun = storage
-        .call(endpoints::restore_backup(&backup.repository, &request))
+        .call(endpoints::restore_backup(&backup.repository, &request).owned_by(&owner))
         .await?;
     Err(Halt::Waiting(format!(
         "job {} has begun to restore the volumes",

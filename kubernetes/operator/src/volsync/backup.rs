@@ -6,7 +6,9 @@ use super::retention::Retention;
 use super::step::{Halt, Run, Step, Synced};
 use super::{jobs, names, snapshots, tenancy};
 use crate::jobs::described;
-use isthmus_api::{Backup, BackupQuery, CreateBackup, JobState, PruneRepository, endpoints};
+use isthmus_api::{
+    Backup, BackupQuery, CreateBackup, JobState, PruneRepository, WorkOwner, endpoints,
+};
 use isthmus_resources::Error;
 use jiff::tz::TimeZone;
 
@@ -24,9 +26,11 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
 
     let repository = repository::open(step, &reference).await?;
     let snapshot = own_snapshots(step) + &names::stamp(run.start);
-    let reason = format!("{}: {snapshot} to {repository}", step.reason());
+    let owner = step
+        .work_owner()
+        .with_task(&format!("{snapshot} to {repository}"));
     // In this order, a backup that completes meanwhile is not begun again.
-    let job = jobs::ended(step, &reason).await?;
+    let job = jobs::ended(step, &owner).await?;
     let mut backups = repository::backups(step, &repository).await?;
     let series = names::series(&step.namespace, &step.owner.name);
     backups.retain(|it| it.snapshot.starts_with(&series));
@@ -38,26 +42,26 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
         }
         let volume = tenancy::volume(step).await?;
         snapshots::take(step, &snapshot, &volume).await?;
-        snapshots::hold(&step.site.storage, &snapshot, HOLD_TAG, step.reason()).await?;
+        snapshots::hold(&step.site.storage, &snapshot, HOLD_TAG, &step.work_owner()).await?;
         let wanted = CreateBackup {
             repository,
             snapshot: Some(snapshot),
-            reason,
+            reason: owner.reason(),
             ..CreateBackup::default()
         };
         let begun = step
             .site
             .storage
-            .call(endpoints::create_backup(&wanted))
+            .call(endpoints::create_backup(&wanted).owned_by(&owner))
             .await?;
         return Err(Halt::Waiting(described(&begun.job)));
     };
 
     // A store that refuses deletions must not stop further backups, so these only warn.
-    let mut warning = forget(step, &reason, &retention, &backups, backup).await?;
+    let mut warning = forget(step, &owner, &retention, &backups, backup).await?;
     if warning.is_none() {
         let days = prune_days.unwrap_or(PRUNE_INTERVAL_DAYS);
-        warning = prune(step, &reason, &repository, days).await?;
+        warning = prune(step, &owner, &repository, days).await?;
     }
     match warning {
         Some(text) => step.note("warning", step.redacted(&text)),
@@ -92,13 +96,13 @@ fn own_snapshots(step: &Step<'_>) -> String {
 /// Deletes the series' backups that no rule keeps, one at a time. Returns what went wrong, if anything did.
 async fn forget(
     step: &Step<'_>,
-    reason: &str,
+    sync: &WorkOwner,
     retention: &Retention,
     series: &[Backup],
     written: &Backup,
 ) -> Result<Option<String>, Halt> {
-    let reason = format!("{reason}: keep rules");
-    let job = jobs::ended(step, &reason).await?;
+    let owner = sync.with_task("keep rules");
+    let job = jobs::ended(step, &owner).await?;
     if let Some(failed) = job.as_ref().filter(|it| it.state != JobState::Succeeded) {
         return Ok(Some(described(failed)));
     }
@@ -112,13 +116,13 @@ async fn forget(
     let query = BackupQuery {
         repository: Some(written.repository.clone()),
         writer: None,
-        reason,
+        reason: owner.reason(),
     };
     let id = &series[place].id;
     match step
         .site
         .storage
-        .call(endpoints::delete_backup(id, &query))
+        .call(endpoints::delete_backup(id, &query).owned_by(&owner))
         .await
     {
         Ok(begun) => Err(Halt::Waiting(described(&begun.job))),
@@ -137,7 +141,7 @@ async fn forget(
 /// Prunes the repository if that is due. Returns what went wrong, if anything did.
 async fn prune(
     step: &mut Step<'_>,
-    reason: &str,
+    sync: &WorkOwner,
     repository: &str,
     interval_days: u16,
 ) -> Result<Option<String>, Halt> {
@@ -145,16 +149,17 @@ async fn prune(
     if step.now.duration_since(last).as_hours() < i64::from(interval_days) * 24 {
         return Ok(None);
     }
-    let reason = format!("{reason}: prune");
-    match jobs::ended(step, &reason).await? {
+    let owner = sync.with_task("prune");
+    match jobs::ended(step, &owner).await? {
         Some(job) if job.state == JobState::Succeeded => {
             step.note(LAST_PRUNED, step.now);
             Ok(None)
         }
         Some(failed) => Ok(Some(described(&failed))),
         None => {
+            let reason = owner.reason();
             let request = endpoints::prune_repository(repository, &PruneRepository { reason });
-            match step.site.storage.call(request).await {
+            match step.site.storage.call(request.owned_by(&owner)).await {
                 Ok(begun) => Err(Halt::Waiting(described(&begun.job))),
                 Err(Error::Refused(why)) => Ok(Some(why)),
                 Err(error) => Err(error.into()),

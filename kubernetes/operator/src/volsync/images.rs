@@ -76,7 +76,7 @@ pub async fn publish(
         });
         api.create(&PostParams::default(), &object(wanted)).await?;
     }
-    snapshots::hold(&step.site.storage, snapshot, &content, step.reason()).await?;
+    snapshots::hold(&step.site.storage, snapshot, &content, &step.work_owner()).await?;
     if image.data["status"]["readyToUse"] != true {
         let why = image.data["status"]["error"]["message"].as_str();
         let why = why

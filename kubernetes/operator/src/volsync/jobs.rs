@@ -1,15 +1,15 @@
-//! An object's jobs in the storage cluster. They are found by their reasons.
+//! An object's jobs in the storage cluster. They are found by their owners.
 
 use super::step::{Halt, Step};
 use crate::jobs::{cancel, described, find};
-use isthmus_api::{Job, JobState, endpoints};
+use isthmus_api::{Job, JobState, WorkOwner, endpoints};
 
 /// The last job whose failure the status has shown.
 const FAILED_JOB: &str = "syncFailedJob";
 
-/// The last job with this reason, if there is one. Halts while that job runs.
-pub async fn ended(step: &Step<'_>, reason: &str) -> Result<Option<Job>, Halt> {
-    match find(&step.site.storage, reason).await? {
+/// The last job of this owner, if there is one. Halts while that job runs.
+pub async fn ended(step: &Step<'_>, owner: &WorkOwner) -> Result<Option<Job>, Halt> {
+    match find(&step.site.storage, owner).await? {
         Some(job) if job.blocked_since_ms.is_some() && job.ended_ms.is_none() => {
             Err(Halt::refused(described(&job)))
         }
@@ -31,12 +31,12 @@ pub fn report_failure(step: &mut Step<'_>, job: Option<&Job>) -> Result<(), Halt
 
 /// Cancels the object's jobs, and halts until they have ended.
 pub async fn cancel_all(step: &Step<'_>) -> Result<(), Halt> {
-    let (storage, reason) = (&step.site.storage, step.reason());
+    let (storage, owner) = (&step.site.storage, step.work_owner());
     let jobs = storage.confirmed(endpoints::list_jobs()).await?.items;
-    let is_running = |it: &Job| it.ended_ms.is_none() && it.why.starts_with(&reason);
+    let is_running = |it: &Job| it.ended_ms.is_none() && it.belongs_to(&owner);
     let Some(job) = jobs.into_iter().find(is_running) else {
         return Ok(());
     };
-    cancel(storage, &job, reason).await?;
+    cancel(storage, &job, owner.reason()).await?;
     Err(Halt::Waiting(described(&job)))
 }

@@ -71,7 +71,10 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
         .await?
         .filter(|snapshot| {
             protection.points.iter().any(|it| it.snapshot == chosen)
-                || snapshot.holds.iter().any(|it| it.why == step.reason())
+                || snapshot
+                    .holds
+                    .iter()
+                    .any(|it| it.is_for(&step.work_owner()))
         });
     let Some(snapshot) = snapshot else {
         step.forget(images::CHOSEN);

@@ -119,7 +119,9 @@ async fn fill(
     name: &str,
 ) -> Result<(), Halt> {
     let storage = &step.site.storage;
-    let reason = format!("{}: {id:.16} at {}", step.reason(), run.start);
+    let owner = step
+        .work_owner()
+        .with_task(&format!("{id:.16} at {}", run.start));
     let volume = storage.volumes().await?.remove(name);
     if let Some(volume) = volume.as_ref().filter(|it| !it.labels.is_empty()) {
         // A backup brings its labels, by which the administrator's schedules and protections would select the volume.
@@ -129,7 +131,7 @@ async fn fill(
         };
         storage.call(endpoints::label_volume(name, &change)).await?;
     }
-    let job = jobs::ended(step, &reason).await?;
+    let job = jobs::ended(step, &owner).await?;
     match volume {
         Some(it) if it.restore.is_none() && !it.half_restored => return Ok(()),
         Some(_) => return Err(Halt::Waiting(format!("volume {name} is being restored"))),
@@ -145,13 +147,13 @@ async fn fill(
             from: None,
             labels: None,
         }],
-        reason,
+        reason: owner.reason(),
         ..RestoreBackup::default()
     };
     let failure = match jobs::report_failure(step, job.as_ref()) {
         Err(failure) => failure,
         Ok(()) => match storage
-            .call(endpoints::restore_backup(repository, &wanted))
+            .call(endpoints::restore_backup(repository, &wanted).owned_by(&owner))
             .await
         {
             Ok(begun) => {

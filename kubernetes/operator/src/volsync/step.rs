@@ -4,6 +4,7 @@ use super::object::{Spec, Status};
 use super::parameters::Parameters;
 use super::trigger::Trigger;
 use crate::site::Site;
+use isthmus_api::WorkOwner;
 use isthmus_resources::Error;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -107,12 +108,17 @@ impl Step<'_> {
         self.status.external.remove(key);
     }
 
-    /// The reason for the storage's audit trail. The reasons of the object's jobs begin with it.
+    /// The reason for the storage's audit trail.
     pub fn reason(&self) -> String {
+        self.work_owner().reason()
+    }
+
+    /// The object as the owner of its jobs and holds.
+    pub fn work_owner(&self) -> WorkOwner {
         let OwnerReference {
             kind, name, uid, ..
         } = &self.owner;
-        format!("{kind} {}/{name} ({uid})", self.namespace)
+        WorkOwner::object(kind, &self.namespace, name, uid)
     }
 
     /// The text without secrets. An S3 server may quote a key in its error.

@@ -302,7 +302,7 @@ impl Catalog {
             SnapshotCommand::Take { name, volumes } => self.take_snapshot(name, volumes, at_ms),
             SnapshotCommand::Delete { name } => self.delete_snapshot(name, false),
             SnapshotCommand::DeleteHeld { name } => self.delete_snapshot(name, true),
-            SnapshotCommand::Hold { snapshot, tag } => self.hold(*snapshot, tag, cause),
+            SnapshotCommand::Hold { snapshot, tag } => self.hold(*snapshot, tag, cause, None),
             SnapshotCommand::Release { snapshot, tag } => Ok(self.release_hold(*snapshot, tag)),
             SnapshotCommand::Clone {
                 name,

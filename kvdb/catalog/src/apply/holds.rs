@@ -4,7 +4,7 @@
 use super::{Outcome, check_name, cut};
 use crate::answer::{Answer, Refusal};
 use crate::command::Cause;
-use crate::record::{Catalog, Hold, SnapshotRecord};
+use crate::record::{Catalog, Hold, SnapshotRecord, WorkOwner};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 
@@ -17,6 +17,7 @@ impl Catalog {
         id: SnapshotId,
         tag: &str,
         cause: &Cause,
+        owner: Option<WorkOwner>,
     ) -> Result<Outcome, Refusal> {
         check_name("hold", tag)?;
         let member = (self.snapshots.get(&id)).and_then(|it| it.members.keys().next());
@@ -35,6 +36,7 @@ impl Catalog {
         let hold = Hold {
             who: cut(&cause.who),
             why: cut(&cause.why),
+            owner,
             since_ms: cause.at_ms,
         };
         (self.snapshots).edit(id, |it| _ = it.holds.insert(tag.to_owned(), hold));

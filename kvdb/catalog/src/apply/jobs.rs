@@ -203,6 +203,7 @@ impl Catalog {
             fence: 1,
             who: cut(&cause.who),
             why: cut(&cause.why),
+            owner: None,
             begun_ms: cause.at_ms,
             cancelled_by: None,
             blocked_since_ms: None,

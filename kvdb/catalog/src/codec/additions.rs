@@ -5,7 +5,7 @@ use crate::level::Level;
 use crate::record::{
     Access, Attachment, Catalog, Deletion, HalfRestore, Hold, Holdings, JobId, JobRecord, Jobs,
     LockId, Loss, Mark, Origin, RepositoryRecord, Restore, RestoreCourse, RestoreEnd, Rollback,
-    ScheduleRecord, SnapshotRecord,
+    ScheduleRecord, SnapshotRecord, WorkOwner,
 };
 use isthmus_engine::{DomainId, Epoch, NodeId, ReplicaId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -83,6 +83,8 @@ struct FourthLevel {
     unprotected_totals: BTreeMap<VolumeId, (u64, u64)>,
     unprotected: Vec<crate::UnprotectedInterval>,
     ownerships: BTreeMap<VolumeId, crate::Ownership>,
+    job_owners: BTreeMap<JobId, WorkOwner>,
+    hold_owners: BTreeMap<SnapshotId, BTreeMap<String, WorkOwner>>,
 }
 
 impl FourthLevel {
@@ -98,6 +100,16 @@ impl FourthLevel {
             unprotected: catalog.unprotected.iter().cloned().collect(),
             ownerships: column(volumes, |it| {
                 (it.ownership != crate::Ownership::default()).then(|| it.ownership.clone())
+            }),
+            job_owners: (catalog.jobs.iter())
+                .filter_map(|(id, it)| Some((id, it.owner.clone()?)))
+                .collect(),
+            hold_owners: column(&catalog.snapshots, |it| {
+                let owners = it
+                    .holds
+                    .iter()
+                    .filter_map(|(tag, it)| Some((tag.clone(), it.owner.clone()?)));
+                Some(BTreeMap::from_iter(owners)).filter(|it| !it.is_empty())
             }),
         }
     }
@@ -198,6 +210,13 @@ impl Additions {
         for (id, snapshot) in &mut self.snapshots {
             snapshot.holds = self.third.holds.remove(id).unwrap_or_default();
             snapshot.provenances = self.third.provenances.remove(id).unwrap_or_default();
+            let mut owners = self.fourth.hold_owners.remove(id).unwrap_or_default();
+            for (tag, hold) in &mut snapshot.holds {
+                hold.owner = owners.remove(tag);
+            }
+        }
+        for (id, job) in &mut self.third.jobs {
+            job.owner = self.fourth.job_owners.remove(id);
         }
         for (name, schedule) in &mut self.schedules {
             schedule.space_bytes_max = self.third.budgets.remove(name);

@@ -330,6 +330,7 @@ forms! {
             = [Volume(V::ConfirmHandOver { volume, attachment })];
         PublishFor(volume: VolumeId, node: NodeId, shared: bool, read_only: bool, owner: crate::Owner)
             = [Volume(V::PublishFor { volume, node, shared, read_only, owner })];
+        Owned(owner: Box<crate::WorkOwner>, command: crate::OwnedCommand) = [Command::Owned(owner, command)];
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::intake::Intake;
 use super::repository::{RepositoryJob, RepositoryTask};
+use super::work_owner::WorkOwner;
 use crate::job_id::JobId;
 use isthmus_engine::{NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,9 @@ pub struct JobRecord {
     pub who: String,
     /// Their reason; may be empty.
     pub why: String,
+    /// The owner that its client has named. From level 4; stored apart from this released form.
+    #[serde(skip)]
+    pub owner: Option<WorkOwner>,
     /// When it began, in ms of wall-clock time since 1970.
     pub begun_ms: u64,
     /// Who cancelled it. A cancelled job keeps running until it has undone its work.

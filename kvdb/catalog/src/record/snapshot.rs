@@ -1,6 +1,7 @@
 //! A point in time of one volume or of a group, and what stands on it: clones and holds.
 
 use super::intake::Provenance;
+use super::work_owner::WorkOwner;
 use isthmus_engine::{Position, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -35,6 +36,9 @@ pub struct Hold {
     pub who: String,
     /// Their reason; may be empty.
     pub why: String,
+    /// The owner that its client has named. From level 4; stored apart from this released form.
+    #[serde(skip)]
+    pub owner: Option<WorkOwner>,
     /// When, in ms of wall-clock time since 1970.
     pub since_ms: u64,
 }

@@ -6,7 +6,7 @@ use super::*;
 use crate::{
     JobCommand, JobId, JobOutcome, JobStage, Keep, Level, Pace, RepositoryCommand,
     RepositorySettings, ScheduleAction, ScheduleCommand, SchedulePlan, SnapshotCommand, Subjects,
-    TaskResult,
+    TaskResult, WorkOwner,
 };
 use isthmus_engine::SnapshotId;
 
@@ -217,4 +217,35 @@ fn an_existing_snapshot_needs_a_hold_and_does_not_replace_a_newer_base() {
     cluster.done(cluster.written(job));
     assert_eq!(cluster.base(DEMO), Some(newer));
     assert!(cluster.catalog.snapshots.contains_key(&snapshot));
+}
+
+#[test]
+fn jobs_and_holds_keep_their_first_owner_from_level_four() {
+    let owner = |kind: &str| WorkOwner {
+        kind: kind.to_owned(),
+        ..WorkOwner::default()
+    };
+    let mut cluster = Cluster::with_repository();
+    let (snapshot, tag) = (cluster.backed_up(&[DEMO]), "own".to_owned());
+    let hold = Command::Snapshot(SnapshotCommand::Hold { snapshot, tag });
+    cluster.refused(hold.clone().owned_by(owner("first")));
+    cluster.catalog.level = Level::FOURTH;
+    for kind in ["", &"x".repeat(513)] {
+        cluster.refused(hold.clone().owned_by(owner(kind)));
+    }
+    let (name, task) = (NAME.to_owned(), crate::RepositoryTask::Prune);
+    cluster.done(of(RepositoryCommand::Begin { name, task }).owned_by(owner("first")));
+    cluster.done(hold.clone().owned_by(owner("first")));
+    let volumes = [WAL].into();
+    cluster.done(of(RepositoryCommand::DropBases { volumes }).owned_by(owner("second")));
+    cluster.done(hold.owned_by(owner("second")));
+
+    let stored = Catalog::decode(&cluster.catalog.encode().unwrap()).unwrap();
+    let jobs = stored.jobs.iter().map(|(_, it)| it.owner.clone());
+    let holds = stored.snapshots[&snapshot]
+        .holds
+        .values()
+        .map(|it| it.owner.clone());
+    assert_eq!(Vec::from_iter(jobs), [None, Some(owner("first"))]);
+    assert_eq!(Vec::from_iter(holds), [None, Some(owner("first"))]);
 }

@@ -43,7 +43,7 @@ impl Handler for endpoints::delete_backup {
                 writer: self.query.writer,
             },
         };
-        taking::begin(&api, call.id, cause, command).await
+        taking::begin(&api, &call, cause, command).await
     }
 }
 

@@ -8,6 +8,7 @@ use crate::handler::{Call, Handler, Reply};
 use crate::snapshots::restores::check_unused;
 use crate::{gather, room};
 use isthmus_advice::backups::restore;
+use isthmus_advice::work_owners;
 use isthmus_api::{ApiError, endpoints};
 use isthmus_catalog::{Answer, Command, Destination, JobCommand};
 use std::collections::BTreeSet;
@@ -48,6 +49,7 @@ impl Handler for endpoints::restore_backup {
         let command = Command::Job(JobCommand::Receive {
             plan: Box::new(plan),
         });
+        let command = work_owners::record(&catalog, command, call.owner()?);
         let first = propose(&api, call.id, cause, command).await?;
         let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
         let job = match first {

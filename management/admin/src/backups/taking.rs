@@ -7,11 +7,9 @@ use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use crate::room;
 use isthmus_advice::backups::choice;
-use isthmus_advice::jobs;
+use isthmus_advice::{jobs, work_owners};
 use isthmus_api::{ObservedJob, endpoints};
-use isthmus_catalog::{
-    Answer, Cause, Command, JobId, RepositoryCommand, RepositoryTask, RequestId,
-};
+use isthmus_catalog::{Answer, Cause, Command, JobId, RepositoryCommand, RepositoryTask};
 use std::sync::Arc;
 
 impl Handler for endpoints::create_backup {
@@ -32,7 +30,7 @@ impl Handler for endpoints::create_backup {
                 snapshot: wanted.snapshot,
                 bytes_per_second_max: wanted.bytes_per_second_max,
             };
-            return begin(&api, call.id, cause, command).await;
+            return begin(&api, &call, cause, command).await;
         }
         if let Some(snapshot) = choice::snapshot(&wanted)? {
             let command = RepositoryCommand::BackUpSnapshot {
@@ -40,7 +38,7 @@ impl Handler for endpoints::create_backup {
                 snapshot,
                 bytes_per_second_max: wanted.bytes_per_second_max,
             };
-            return begin(&api, call.id, cause, command).await;
+            return begin(&api, &call, cause, command).await;
         }
         let volumes = choice::volumes(&catalog, &wanted)?;
         room::for_snapshot(
@@ -55,7 +53,7 @@ impl Handler for endpoints::create_backup {
             volumes,
             bytes_per_second_max: wanted.bytes_per_second_max,
         };
-        begin(&api, call.id, cause, command).await
+        begin(&api, &call, cause, command).await
     }
 }
 
@@ -68,7 +66,7 @@ impl Handler for endpoints::check_repository {
         let task = RepositoryTask::Check { read_per_mille };
         begin(
             &api,
-            call.id,
+            &call,
             call.cause(&self.body.reason)?,
             RepositoryCommand::Begin { name, task },
         )
@@ -81,7 +79,7 @@ impl Handler for endpoints::prune_repository {
         let (name, task) = (self.name, RepositoryTask::Prune);
         begin(
             &api,
-            call.id,
+            &call,
             call.cause(&self.body.reason)?,
             RepositoryCommand::Begin { name, task },
         )
@@ -100,7 +98,7 @@ impl Handler for endpoints::take_over_set {
         );
         begin(
             &api,
-            call.id,
+            &call,
             call.cause(&self.body.reason)?,
             RepositoryCommand::Begin { name, task },
         )
@@ -111,11 +109,13 @@ impl Handler for endpoints::take_over_set {
 /// Proposes a command that begins a job, and shows that job.
 pub async fn begin(
     api: &Api,
-    id: RequestId,
+    call: &Call,
     cause: Cause,
     command: RepositoryCommand,
 ) -> Result<ObservedJob, HttpError> {
-    match propose(api, id, cause, Command::Repository(Box::new(command))).await? {
+    let command = Command::Repository(Box::new(command));
+    let command = work_owners::record(&api.cluster.local(), command, call.owner()?);
+    match propose(api, call.id, cause, command).await? {
         Answer::Job(job) => shown(api, job).await,
         _ => Err(HttpError::field(
             "the request's ID",

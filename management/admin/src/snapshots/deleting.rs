@@ -27,7 +27,7 @@ impl Handler for endpoints::delete_snapshot {
                     keeping => clones.extend(keeping),
                 }
             }
-            overridden = holds::shown(record);
+            overridden = holds::shown(&catalog, snapshot, record);
             let command = match query.force && !overridden.is_empty() {
                 true => SnapshotCommand::DeleteHeld { name: name.clone() },
                 false => SnapshotCommand::Delete { name: name.clone() },

@@ -63,6 +63,10 @@ async fn a_deactivation_that_would_lose_writes_is_refused_and_one_that_would_sto
             .contains("--accept-data-loss"),
         "{dry}"
     );
+    assert_eq!(
+        [&error["code"], &dry["refusal_code"]],
+        ["would-lose-data"; 2]
+    );
     // Its only node would have all of kvdb's votes.
     let (status, error) = post(&memory, path, &id(4), json!({"accept_data_loss": true})).await;
     assert_eq!(status, StatusCode::CONFLICT);

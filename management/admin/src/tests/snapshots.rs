@@ -351,3 +351,28 @@ async fn changed_blocks_come_from_the_nearest_replica_that_has_them() {
     memory.silence(2);
     assert_refused(changes(page).await, 409, "b1: it does not answer");
 }
+
+#[tokio::test]
+async fn a_holds_owner_is_stored_from_level_four_and_ignored_below() {
+    let owner = json!({"kind": "script", "name": "a/b"});
+    for (level, shown) in [(Level::THIRD, Value::Null), (Level::FOURTH, owner)] {
+        let memory = with_volume().await;
+        memory.catalog.lock().level = level;
+        take(&memory, "monday", &["demo"]).await;
+        let hold = |owner| {
+            let request = Request::post(
+                isthmus_api::endpoints::hold_snapshot("monday", &Default::default()).path,
+            )
+            .header("host", "[::1]")
+            .header("content-type", "application/json")
+            .header("isthmus-owner", owner);
+            send(&memory, request.body(Body::from("{}")).unwrap())
+        };
+        assert_eq!(hold("name=a").await.1["code"], "invalid");
+        let (status, held) = hold("kind=script&name=a%2Fb").await;
+        assert_eq!(
+            (status, &held["holds"][0]["owner"]),
+            (StatusCode::OK, &shown)
+        );
+    }
+}

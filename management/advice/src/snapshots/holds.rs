@@ -2,6 +2,7 @@
 
 use super::names::snapshot_named;
 use crate::rejection::Rejection;
+use crate::work_owners;
 use isthmus_api::{ApiError, ChangeHold, Hold, SnapshotHolds};
 use isthmus_catalog::{Catalog, SnapshotCommand, SnapshotRecord};
 use isthmus_engine::SnapshotId;
@@ -46,7 +47,11 @@ pub fn release(
 
 /// The answer to a change. A snapshot of an erased volume may have gone with its last hold.
 pub fn after(catalog: &Catalog, name: String, id: SnapshotId) -> SnapshotHolds {
-    let holds = catalog.snapshots.get(&id).map(shown).unwrap_or_default();
+    let holds = catalog
+        .snapshots
+        .get(&id)
+        .map(|it| shown(catalog, id, it))
+        .unwrap_or_default();
     SnapshotHolds {
         name,
         id: id.0,
@@ -55,11 +60,12 @@ pub fn after(catalog: &Catalog, name: String, id: SnapshotId) -> SnapshotHolds {
 }
 
 /// A snapshot's holds, as the API shows them.
-pub fn shown(record: &SnapshotRecord) -> Vec<Hold> {
+pub fn shown(catalog: &Catalog, id: SnapshotId, record: &SnapshotRecord) -> Vec<Hold> {
     let holds = record.holds.iter().map(|(tag, hold)| Hold {
         tag: tag.clone(),
         who: hold.who.clone(),
         why: hold.why.clone(),
+        owner: work_owners::of_hold(catalog, id, tag),
         since_ms: hold.since_ms,
     });
     holds.collect()

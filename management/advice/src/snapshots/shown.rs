@@ -47,7 +47,7 @@ pub fn snapshot(
         state,
         created_ms: record.created_ms,
         schedule: record.schedule.clone(),
-        holds: holds::shown(record),
+        holds: holds::shown(&facts.whole_catalog, id, record),
         read_at: (facts.observations.values())
             .filter_map(|it| it.said().filter(|it| it.snapshots_read.contains(&id.0)))
             .map(|it| it.name.clone())

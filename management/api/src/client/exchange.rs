@@ -3,7 +3,9 @@
 use super::outcome::{Cause, ClientError, Outcome, Refusal};
 use super::security::Security;
 use crate::caller::CALLER_HEADER;
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorCode};
+use crate::fallback;
+use crate::work_owner::OWNER_HEADER;
 use std::io::Read;
 use std::time::Duration;
 use ureq::http::{Method, Request, StatusCode};
@@ -43,6 +45,7 @@ pub(super) struct Change {
     pub id: String,
     pub is_retry: bool,
     pub caller: String,
+    pub owner: Option<String>,
     pub body: Option<String>,
 }
 
@@ -95,11 +98,10 @@ impl Question {
         let Ok(error) = serde_json::from_str::<ApiError>(&text) else {
             return Err(ClientError::missed(address, Cause::Foreign(status)));
         };
-        // All versions say so of a path that they do not have.
-        let is_unknown =
-            status == StatusCode::NOT_FOUND && error.error.starts_with("there is no /");
+        let code = fallback::code(status.as_u16(), &error);
+        let error = error.with_code(code);
         let refusal = Refusal { status, error };
-        Err(if is_unknown {
+        Err(if code == ErrorCode::UnknownPath {
             ClientError::missed(address, Cause::UnknownPath(refusal))
         } else if status.is_client_error() {
             ClientError::Refused(refusal)
@@ -142,6 +144,9 @@ impl Question {
                 .method(change.method.clone())
                 .header(REQUEST_ID_HEADER, &change.id)
                 .header(CALLER_HEADER, &change.caller);
+            if let Some(owner) = &change.owner {
+                request = request.header(OWNER_HEADER, owner);
+            }
             if change.is_retry {
                 request = request.header(RETRY_HEADER, "true");
             }

@@ -6,7 +6,7 @@ use crate::seams::Response;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use http::StatusCode;
-use isthmus_api::ApiError;
+use isthmus_api::{ApiError, fallback};
 use isthmus_catalog::Pairing;
 use isthmus_runtime::timeout;
 use serde::Serialize;
@@ -139,10 +139,7 @@ impl PeerClient {
             |it| format!("{:.400}", it.to_string().replace('\n', " ")),
         );
         Err(match status {
-            // A node of 0.2 takes a peer's token for a user's.
-            _ if error.is_ok_and(|it| it.error.starts_with("there is no /"))
-                || words.contains("domain-ctl login") =>
-            {
+            _ if error.is_ok_and(|it| fallback::lacks_peering(status.as_u16(), &it)) => {
                 PeerError::Unreachable(
                     "it runs a version without far copies: upgrade it".to_owned(),
                 )

@@ -8,6 +8,7 @@ use crate::node::Node;
 use crate::transfer_reports::Transfer;
 use futures_util::StreamExt;
 use isthmus_advice::streams;
+use isthmus_api::fallback::STREAM_BROKE_OFF;
 use isthmus_catalog::{Catalog, Intake, IntakeStep, JobId, JobStage};
 use isthmus_engine::VolumeId;
 use isthmus_runtime::{Stopped, Task, timeout};
@@ -112,7 +113,7 @@ impl Import {
             }
             match timeout(STALL_MAX, self.stream.next()).await {
                 Ok(Some(Ok(piece))) => self.decoder.push(&piece),
-                Ok(Some(Err(error))) => return Err(format!("the stream broke off: {error}").into()),
+                Ok(Some(Err(error))) => return Err(format!("{STREAM_BROKE_OFF}: {error}").into()),
                 Ok(None) => return Ok(self.decoder.finish().map(|()| None)?),
                 Err(_) => {
                     return Err(

@@ -229,6 +229,7 @@ impl Catalog {
             let hold = needed.contains(&point.id).then(|| Hold {
                 who: format!("protection {name}"),
                 why: "it is the newest point, or the base of the next transfer".to_owned(),
+                owner: None,
                 since_ms: at_ms,
             });
             self.set_point_hold(point.snapshot, hold);

@@ -203,6 +203,7 @@ impl Catalog {
                 "job {id} reads it, and the next backup to {} sends only what changed since",
                 job.repository
             ),
+            owner: None,
             since_ms: at_ms,
         };
         let tag = RepositoryRecord::HOLD_TAG.to_owned();
@@ -397,7 +398,9 @@ impl SnapshotRecord {
         self.is_for_backups() && self.holds.len() == 1
     }
 
-    fn is_for_backups(&self) -> bool {
+    /// Whether the backup jobs hold it.
+    #[must_use]
+    pub fn is_for_backups(&self) -> bool {
         let hold = self.holds.get(RepositoryRecord::HOLD_TAG);
         hold.is_some_and(|it| it.who == HOLDER)
     }

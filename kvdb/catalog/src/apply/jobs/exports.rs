@@ -45,10 +45,17 @@ impl Catalog {
         let id = JobId(changed.jobs.last_id);
         changed.jobs.edit(id, |it| it.worker = Some(node));
         for held in base.into_iter().chain([snapshot]) {
-            changed.hold(held, &format!("{TAG}{id}"), cause)?;
+            changed.hold(held, &format!("{TAG}{id}"), cause, None)?;
         }
         *self = changed;
         Ok(Outcome::Audited(Answer::Job(id), begun))
+    }
+
+    /// The running export that places holds with this tag.
+    #[must_use]
+    pub fn export_with_tag(&self, tag: &str) -> Option<JobId> {
+        let id = JobId(tag.strip_prefix(TAG)?.parse().ok()?);
+        matches!(self.jobs.running.get(&id)?.kind, JobKind::Export(_)).then_some(id)
     }
 
     pub(super) fn release_export_holds(&mut self, id: JobId) {
