@@ -9,11 +9,14 @@ use crate::guard::{self, Audience, Entrance, Guard};
 use crate::handler::{self, Handler};
 use crate::{intake, kubernetes};
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request};
+use axum::body::Bytes;
+use axum::extract::{DefaultBodyLimit, Path, Request, State};
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
+use futures_util::future::BoxFuture;
 use isthmus_api::endpoint::Endpoint;
 use isthmus_api::{ApiError, ErrorCode, endpoints};
 use std::sync::Arc;
@@ -64,6 +67,14 @@ pub fn router(cluster: Arc<dyn ClusterAccess>, client: u64, entrance: Entrance) 
 
 type Route = MethodRouter<Arc<Api>>;
 
+/// One type for all handlers, so that axum's extractors and services compile once, and not for each endpoint.
+type Serve = fn(
+    State<Arc<Api>>,
+    Path<Vec<String>>,
+    Parts,
+    Bytes,
+) -> BoxFuture<'static, Result<Response, HttpError>>;
+
 /// An endpoint that has a handler. The compiler names an endpoint without one as lacking this trait.
 trait Routed: Endpoint {
     fn route(method: MethodFilter) -> Route;
@@ -77,7 +88,9 @@ fn route<E: Routed>() -> (&'static str, Route) {
 
 impl<E: Handler> Routed for E {
     fn route(method: MethodFilter) -> Route {
-        on(method, handler::serve::<E>)
+        let serve: Serve =
+            |api, path, head, body| Box::pin(handler::serve::<E>(api, path, head, body));
+        on(method, serve)
     }
 }
 
