@@ -2,12 +2,11 @@
 //!
 //! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
-//! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `intakes` (restores from outside), `backups`, `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
+//! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `attachments`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
 //! `port` (for [`crate::regions`]), `starvation` (requests of healthy volumes complete), `settling` (everything heals, and must become well).
 
 mod attachments;
-mod backups;
 mod caches;
 mod clients;
 mod clones;
@@ -19,7 +18,6 @@ mod generations;
 mod half_restores;
 mod hangs;
 mod images;
-mod intakes;
 mod jobs;
 mod kvdb;
 mod link;
@@ -87,8 +85,6 @@ enum Event {
     Wish(usize),
     /// The operator cancels a job.
     Cancel(isthmus_catalog::JobId),
-    /// The workers of jobs look at what to do.
-    Workers,
     /// kvdb's leader looks at what is to do.
     Control,
     /// What a controller asked for has come to its end.
@@ -213,12 +209,6 @@ pub struct Summary {
     pub jobs_cancelled: u64,
     /// Clones that were made independent.
     pub flattened: u64,
-    /// Restores from outside that succeeded.
-    pub received: u64,
-    /// Backups that succeeded.
-    pub backed_up: u64,
-    /// Volumes that were backed up from their changes alone.
-    pub increments: u64,
 }
 
 impl Summary {
@@ -268,9 +258,6 @@ impl Summary {
             (&mut self.rebalanced, other.rebalanced),
             (&mut self.jobs_cancelled, other.jobs_cancelled),
             (&mut self.flattened, other.flattened),
-            (&mut self.received, other.received),
-            (&mut self.backed_up, other.backed_up),
-            (&mut self.increments, other.increments),
         ] {
             *sum += more;
         }
@@ -297,8 +284,6 @@ pub struct Simulation {
     attachments: attachments::Attachments,
     snapshots: snapshots::Snapshots,
     reader: images::Reader,
-    workers: intakes::Workers,
-    backups: backups::Backups,
     port: port::Port,
     settling: Option<Settling>,
     /// Where nothing befalls anybody.
@@ -329,8 +314,6 @@ impl Simulation {
         let mut simulation = Simulation {
             snapshots: snapshots::Snapshots::default(),
             reader: images::Reader::new(scenario.seed),
-            workers: intakes::Workers::default(),
-            backups: backups::Backups::default(),
             operator: Operator::new(scenario.seed),
             random,
             scenario,
@@ -437,7 +420,6 @@ impl Simulation {
             Event::Client(client) => self.client_looks(client),
             Event::Wish(index) => self.wish(index),
             Event::Cancel(job) => self.cancel_job(job),
-            Event::Workers => self.look_at_workers(),
             Event::Control => self.look_as_leader(),
             Event::Answered(turn) => self.go_on_with(turn),
             Event::Fault(index) => self.fault(index),

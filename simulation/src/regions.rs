@@ -6,8 +6,8 @@
 //!
 //! A broken rule of this module does not end a run, so a known fault does not hide others.
 //!
-//! Replaced: HTTP, TLS, the S3 protocol, and the admin API's handlers, whose planners the operator calls. Not drawn: attachments and
-//! publications, mixed versions, a rollback of all nodes, clocks that drift beyond their bound, exports and imports.
+//! Replaced: HTTP, TLS, the S3 protocol, and the admin API's handlers, whose planners the operator calls. Not drawn: clusters below
+//! level 3, diskless nodes, clients' files in backups, and imports that seed a far copy.
 //!
 //! Reading order: [`plan`] (what a seed decides), `world` (the loop), `process` and `seams` (a node's workers), `link`, `bucket`,
 //! `operator`, `application`, `content`, `checkers`, `settling`.
@@ -24,7 +24,7 @@ mod seams;
 mod settling;
 mod world;
 
-pub use checkers::{Findings, Rule, Sight};
+pub use checkers::{Findings, Rule, Sight, Violation};
 
 use crate::timeline::Recording;
 use plan::Plan;
@@ -32,7 +32,7 @@ use plan::Plan;
 /// How a run has ended.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// What the checkers have seen.
+    /// The checkers' results.
     pub findings: Findings,
     /// The hash of everything that happened.
     pub hash: u64,
@@ -40,12 +40,19 @@ pub struct Outcome {
     pub nanoseconds: u64,
 }
 
-/// Runs a plan. `recording` is for the two clusters together, and `of_clusters` for the events inside each.
+/// Runs a plan to its end, or until the rule `ends_at` breaks.
+///
+/// `recording` is for the two clusters together, and `of_clusters` for the events inside each.
 #[must_use]
-pub fn run(plan: Plan, recording: Recording, of_clusters: Recording) -> Outcome {
+pub fn run(
+    plan: Plan,
+    ends_at: Option<Rule>,
+    recording: Recording,
+    of_clusters: Recording,
+) -> Outcome {
     let world = world::World::new(plan, recording, of_clusters);
     world.spawn(operator::run);
     world.spawn(application::run);
     world.spawn(checkers::watch);
-    world.run()
+    world.run(ends_at)
 }

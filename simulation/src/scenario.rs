@@ -37,6 +37,7 @@ pub use operations::SchedulePlan;
 pub use outages::{Layout, OUTAGE_SEEDS, WORKER};
 pub use snapshots::Age;
 pub use text::TextError;
+pub(crate) use text::{read_lines, write_lines};
 pub use upkeep::UPKEEP_SEEDS;
 pub use versions::VersionsPlan;
 
@@ -64,7 +65,7 @@ pub struct Scenario {
 }
 
 /// Sizes and times.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct World {
     /// How long a grant holds.
     pub lease_ms: u64,
@@ -596,14 +597,6 @@ pub enum Wish {
     RestoreGroup { volume: usize, age: Age },
     /// `domain-ctl hold snapshot`.
     HoldSnapshot { volume: usize, age: Age },
-    /// A restore in place from a backup, which holds one of the volume's images.
-    ReceiveVolume { volume: usize, age: Age },
-    /// `domain-ctl backup volume`.
-    BackUp { volumes: VolumeSet },
-    /// `domain-ctl cancel job`, of the oldest running backup.
-    CancelBackup,
-    /// The snapshots kept for the next backups give way, as on a disk that is nearly full.
-    DropBases { volumes: VolumeSet },
     /// `domain-ctl cancel job`, of the volume's running restore.
     CancelRestore { volume: usize },
     /// The same, as soon as a restore of the volume begins to write.
@@ -708,8 +701,6 @@ impl Scenario {
                     Wish::EvacuateNode { .. }
                         | Wish::CancelRestore { .. }
                         | Wish::CancelRestoreHalfway { .. }
-                        | Wish::ReceiveVolume { .. }
-                        | Wish::BackUp { .. }
                         | Wish::DiscardVolume { .. }
                         | Wish::SetSchedule { .. }
                         | Wish::RestoreKvdb { .. }
@@ -739,12 +730,7 @@ impl Scenario {
     /// Whether snapshots of volumes are taken.
     #[must_use]
     pub fn has_snapshots(&self) -> bool {
-        self.has_wish(|it| {
-            matches!(
-                it,
-                Wish::TakeSnapshot { .. } | Wish::SetSchedule { .. } | Wish::BackUp { .. }
-            )
-        })
+        self.has_wish(|it| matches!(it, Wish::TakeSnapshot { .. } | Wish::SetSchedule { .. }))
     }
 
     /// Whether volumes are restored to snapshots.
@@ -755,7 +741,6 @@ impl Scenario {
                 it,
                 Wish::RestoreVolume { .. }
                     | Wish::RestoreUnusedVolume { .. }
-                    | Wish::ReceiveVolume { .. }
                     | Wish::RestoreGroup { .. }
             )
         })

@@ -6,13 +6,26 @@
 
 use crate::scenario::{Scenario, Visit};
 
-/// Seeds of chance that a candidate is tried with.
-const CHANCES: u64 = 3;
+/// A run that is written down.
+pub(crate) trait Candidate: Clone {
+    /// Seeds of chance that a candidate is tried with.
+    const CHANCES: u64;
+
+    fn seed_mut(&mut self) -> &mut u64;
+}
+
+impl Candidate for Scenario {
+    const CHANCES: u64 = 3;
+
+    fn seed_mut(&mut self) -> &mut u64 {
+        &mut self.seed
+    }
+}
 
 /// Whether a scenario breaks the rule in question.
-pub trait Trial {
+pub trait Trial<S = Scenario> {
     /// Runs it; returns when the rule was broken, in microseconds, if it was.
-    fn breaks(&mut self, scenario: &Scenario) -> Option<u64>;
+    fn breaks(&mut self, scenario: &S) -> Option<u64>;
     /// Whether there is time for more trials.
     fn may_go_on(&self) -> bool;
 }
@@ -46,14 +59,18 @@ pub fn shrink(scenario: &Scenario, trial: &mut dyn Trial) -> Scenario {
 }
 
 /// Takes the changed scenario if it still breaks the rule.
-fn try_it(best: &mut Scenario, trial: &mut dyn Trial, change: impl FnOnce(&mut Scenario)) -> bool {
+pub(crate) fn try_it<S: Candidate>(
+    best: &mut S,
+    trial: &mut dyn Trial<S>,
+    change: impl FnOnce(&mut S),
+) -> bool {
     let mut candidate = best.clone();
     change(&mut candidate);
-    for chance in 0..CHANCES {
+    for chance in 0..S::CHANCES {
         if !trial.may_go_on() {
             return false;
         }
-        candidate.seed = best.seed.wrapping_add(chance);
+        *candidate.seed_mut() = best.seed_mut().wrapping_add(chance);
         if trial.breaks(&candidate).is_some() {
             *best = candidate;
             return true;
@@ -79,10 +96,10 @@ fn end_at(scenario: &mut Scenario, at_us: u64) {
 }
 
 /// Delta debugging over one list of the scenario.
-fn leave_out<T: Clone>(
-    best: &mut Scenario,
-    trial: &mut dyn Trial,
-    list: impl Fn(&mut Scenario) -> &mut Vec<T>,
+pub(crate) fn leave_out<S: Candidate, T>(
+    best: &mut S,
+    trial: &mut dyn Trial<S>,
+    list: impl Fn(&mut S) -> &mut Vec<T>,
 ) {
     let mut size = list(best).len();
     while size > 0 {

@@ -58,6 +58,7 @@ const ARROWS: [(&str, &[&str]); 34] = [
             "isthmus-control",
             "isthmus-engine",
             "isthmus-host",
+            "isthmus-mutation",
             "isthmus-repository",
             "isthmus-runtime",
             "isthmus-transfer",

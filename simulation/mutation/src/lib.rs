@@ -276,11 +276,25 @@ pub enum Mutation {
     ReceiveOlderPoint,
     /// A forced generation serves protected volumes without a confirmation.
     TrustForcedRole,
+    /// A transfer ignores the ranges that were zeroed at the source.
+    TransferSkipsZeroes,
+    /// A transfer does not keep the writes that only the receiver has (I22).
+    OverwriteDivergedWrites,
+    /// An incremental backup takes every volume for unchanged.
+    BackupMissesChanges,
+    /// A restore from a backup takes an existing volume for empty.
+    RestoreAssumesEmpty,
+    /// An import applies changes to a volume that was written since their base.
+    ImportOntoChangedBase,
+    /// A node starts no worker for a job that has had one before (I15).
+    AbandonResumedJobs,
+    /// A repository's check does not report the damage that it finds (I20).
+    HideDamage,
 }
 
 impl Mutation {
-    /// Those that take two clusters to show.
-    pub const FAR: [Mutation; 7] = [
+    /// The mistakes that need the workers, which run only in `simulation regions`.
+    pub const REGIONS: [Mutation; 18] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -288,10 +302,21 @@ impl Mutation {
         Mutation::IgnoreFarRetention,
         Mutation::ReceiveOlderPoint,
         Mutation::TrustForcedRole,
+        Mutation::AdmitStaleWorker,
+        Mutation::AdvanceBaseAlone,
+        Mutation::ReleaseNewestBase,
+        Mutation::KeepReplacedBase,
+        Mutation::TransferSkipsZeroes,
+        Mutation::OverwriteDivergedWrites,
+        Mutation::BackupMissesChanges,
+        Mutation::RestoreAssumesEmpty,
+        Mutation::ImportOntoChangedBase,
+        Mutation::AbandonResumedJobs,
+        Mutation::HideDamage,
     ];
 
     /// All that one cluster shows.
-    pub const ALL: [Mutation; 127] = [
+    pub const ALL: [Mutation; 123] = [
         Mutation::AdmitWhileHolderIsAway,
         Mutation::TakeoverKeepsClients,
         Mutation::TakeoverKeepsShared,
@@ -413,10 +438,6 @@ impl Mutation {
         Mutation::CancelKeepsRestoring,
         Mutation::ServeHalfRestore,
         Mutation::ServeFailedRestore,
-        Mutation::AdmitStaleWorker,
-        Mutation::AdvanceBaseAlone,
-        Mutation::ReleaseNewestBase,
-        Mutation::KeepReplacedBase,
         Mutation::PruneHeldSnapshots,
         Mutation::PruneDeletedVolumes,
     ];

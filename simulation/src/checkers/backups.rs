@@ -1,7 +1,7 @@
 //! A snapshot has the backups' hold exactly as long as a job reads it, or a volume has it as its base.
 //!
 //! Why it must hold: without the hold, a backup fails half-way, or the next one reads the whole volume. A hold that stays fills the disk,
-//! and nobody knows that it may be released. The content of backups is compared by `images`.
+//! and nobody knows that it may be released. The content of backups is compared in [`crate::regions`].
 
 use super::Image;
 use isthmus_catalog::{Catalog, RepositoryRecord};

@@ -103,7 +103,6 @@ impl Simulation {
                 level: terms.newest.0,
                 lease_ms: terms.lease_ms,
             }),
-            secret_keys: vec![0],
             store_bytes_total: Some(DISK_BYTES),
             store_bytes_free: Some(DISK_BYTES),
             ..self.process_of(member)

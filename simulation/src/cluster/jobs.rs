@@ -69,11 +69,6 @@ impl Simulation {
             self.summary.jobs_cancelled += u64::from(end.outcome == JobOutcome::Cancelled);
             let is_flatten = matches!(job.kind, JobKind::Flatten { .. });
             self.summary.flattened += u64::from(is_flatten && end.outcome == JobOutcome::Succeeded);
-            self.summary.received +=
-                u64::from(job.intake().is_some() && end.outcome == JobOutcome::Succeeded);
-            let backup = job.repository_job().and_then(|it| it.backup());
-            self.summary.backed_up +=
-                u64::from(backup.is_some() && end.outcome == JobOutcome::Succeeded);
             self.summary.evacuated += job.evacuation().map_or(0, |it| it.moved.len() as u64);
         }
         for (volume, old) in &before.volumes {

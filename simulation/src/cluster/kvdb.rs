@@ -208,7 +208,6 @@ impl Simulation {
         }
         self.follow_upkeep(before, after);
         self.follow_jobs(before, after);
-        self.follow_backups(after);
         self.follow_owners(before, after);
         let newest = |catalog: &Catalog| catalog.failovers.back().cloned();
         if let Some(report) = newest(after).filter(|report| report.automatic)

@@ -675,11 +675,7 @@ impl Simulation {
     fn reply(&mut self, index: usize, number: u64, outcome: Outcome) {
         self.timeline.mix(number);
         self.check_reply(index, number, &outcome);
-        if !self.port.hears(number, &outcome)
-            && !self.reader_hears(number, &outcome)
-            && !self.worker_hears(number, &outcome)
-            && !self.backup_hears(number, &outcome)
-        {
+        if !self.port.hears(number, &outcome) && !self.reader_hears(number, &outcome) {
             self.client_hears(index, number, outcome);
         }
     }

@@ -141,7 +141,7 @@ impl Simulation {
         let input = match request {
             HostRequest::Attach => Input::Attach {
                 volume,
-                came_to: id_of(node),
+                came_to: self.entry_node(volume, node),
                 number,
             },
             HostRequest::Submit(request) => Input::Submit {

@@ -26,8 +26,6 @@ const LOOK: u64 = 100 * MILLISECOND;
 const CLIENTS_TIME_MAX: u64 = 40 * SECOND;
 /// How long jobs and schedules have: they may first wait for a site and its resyncs.
 const OPERATIONS_TIME_MAX: u64 = 60 * SECOND;
-/// How long a backup may keep the next one waiting: three workers try for about 5 s each before it fails.
-const TURN_TIME_MAX: u64 = 15 * SECOND;
 /// How long each visit may take, from the end of the one before to the last byte read.
 const VISIT_TIME_MAX: u64 = 60 * SECOND;
 const READ_SECTORS: u64 = 256;
@@ -58,7 +56,6 @@ struct Inspection {
 #[derive(Debug)]
 pub(super) struct Settling {
     since: u64,
-    queued_jobs: u64,
     visits_since: Option<u64>,
     stage: Stage,
     inspections: BTreeMap<VolumeId, Inspection>,
@@ -115,7 +112,6 @@ impl Simulation {
         };
         self.settling = Some(Settling {
             since: now,
-            queued_jobs: self.kvdb.catalog().jobs.backups().skip(1).count() as u64,
             visits_since: None,
             stage,
             inspections,
@@ -150,7 +146,6 @@ impl Simulation {
         let Some(Settling {
             stage,
             visits_since,
-            queued_jobs,
             ..
         }) = self.settling
         else {
@@ -162,10 +157,7 @@ impl Simulation {
         let is_calm = visits_since.is_some() || self.restores_are_over();
         if visits_since.is_none() && home && self.scenario.has_operations() {
             if let Some((rule, what)) = self.settle_operations() {
-                // Jobs in one repository take turns, so each one that was waiting when the faults ended adds its time.
-                if now - self.scenario.faults_end()
-                    > OPERATIONS_TIME_MAX + queued_jobs * TURN_TIME_MAX
-                {
+                if now - self.scenario.faults_end() > OPERATIONS_TIME_MAX {
                     self.not_well(rule, &what);
                 }
                 return;

@@ -2,11 +2,10 @@
 
 use super::Simulation;
 use crate::checkers::{Copying, Image};
-use crate::scenario::{Age, VolumeSet};
+use crate::scenario::{Age, VolumePlan, VolumeSet};
 use isthmus_advice::snapshots::restoring;
 use isthmus_catalog::{
-    Catalog, Command, JobOutcome, RepositoryRecord, Restore, SnapshotCommand, SnapshotRecord,
-    SnapshotState,
+    Catalog, Command, JobOutcome, Restore, SnapshotCommand, SnapshotRecord, SnapshotState,
 };
 use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,15 +79,16 @@ impl Simulation {
     pub(super) fn wish_clone(&mut self, volume: usize, age: Age, to: usize) {
         let name = format!("v{}", to + 1);
         let image = self.choose_known_image(volume, age);
-        if let Some((image, plan)) = image.zip(self.scenario.volumes.get(to))
+        let plan = self.scenario.volumes.get(to);
+        if let Some(image) = image.filter(|_| plan.is_some() || self.is_region())
             && !self.snapshots.clones.contains(&name)
         {
             self.ask_for_snapshots(SnapshotCommand::Clone {
                 name,
                 snapshot: image.snapshot,
                 volume: image.volume,
-                bytes: Some(plan.blocks * BLOCK_BYTES),
-                policy: Some(plan.policy()),
+                bytes: plan.map(|it| it.blocks * BLOCK_BYTES),
+                policy: plan.map(VolumePlan::policy),
             });
         }
     }
@@ -135,10 +135,7 @@ impl Simulation {
             .into_iter()
             .flat_map(|it| it.members.keys().copied());
         let volumes = BTreeSet::from_iter(members.filter(|&volume| {
-            self.checkers
-                .images
-                .content(Image { volume, snapshot })
-                .is_some()
+            self.is_known(Image { volume, snapshot })
                 && self
                     .holdings(&facts, volume)
                     .shortfall(catalog, volume, snapshot)
@@ -159,9 +156,13 @@ impl Simulation {
     }
 
     /// One that has been read, so that the checkers know what a copy of it holds.
-    pub(super) fn choose_known_image(&self, volume: usize, age: Age) -> Option<Image> {
-        let images = &self.checkers.images;
-        self.choose_image(volume, age, |image| images.content(image).is_some())
+    fn choose_known_image(&self, volume: usize, age: Age) -> Option<Image> {
+        self.choose_image(volume, age, |image| self.is_known(image))
+    }
+
+    /// A region's applications read a volume again after a restore, so there any image will do.
+    fn is_known(&self, image: Image) -> bool {
+        self.is_region() || self.checkers.images.content(image).is_some()
     }
 
     fn choose_image(&self, volume: usize, age: Age, fits: impl Fn(Image) -> bool) -> Option<Image> {
@@ -207,10 +208,7 @@ impl Simulation {
         for (id, old) in before
             .snapshots
             .iter()
-            // The holds of backups have a checker of their own.
-            .filter(|(_, it)| {
-                it.holds.keys().any(|tag| tag != RepositoryRecord::HOLD_TAG) && !is_forced
-            })
+            .filter(|(_, it)| !it.holds.is_empty() && !is_forced)
         {
             let is_whole = (after.snapshots.get(id))
                 .is_some_and(|it| !it.is_deleted && it.members == old.members);
@@ -246,10 +244,6 @@ impl Simulation {
                 (_, Some(restore)) => {
                     let aims = self.snapshots.aims.entry(*volume).or_default();
                     aims.insert(restore.to);
-                    let intake = after
-                        .intake_of(*volume)
-                        .and_then(|(id, _)| after.jobs.get(id));
-                    aims.extend(intake.and_then(super::intakes::source_of));
                 }
                 (Some(restore), None) => {
                     self.restore_ends(*volume, restore, (before, after), is_forced)
@@ -271,8 +265,7 @@ impl Simulation {
             let image = Image { volume, snapshot };
             if old.is_none() {
                 self.checkers.keeping.asked(image);
-                let is_automatic = record.schedule.is_some() || record.name.starts_with("backup-");
-                match is_automatic || self.snapshots.names.contains(&record.name) {
+                match record.schedule.is_some() || self.snapshots.names.contains(&record.name) {
                     true => self.checkers.moments.asked(now, image),
                     false => self.checkers.keeping.excuse(|other| *other == image),
                 }
@@ -308,10 +301,8 @@ impl Simulation {
             .jobs
             .restore_of(volume)
             .and_then(|(_, job)| job.end.as_ref());
-        let source =
-            (now.jobs.restore_of(volume)).and_then(|(_, job)| super::intakes::source_of(job));
         let (to, is_done) = match job.map(|end| &end.outcome) {
-            Some(JobOutcome::Succeeded) => (source.unwrap_or(restore.to), true),
+            Some(JobOutcome::Succeeded) => (restore.to, true),
             Some(JobOutcome::Cancelled) => (restore.before, true),
             Some(JobOutcome::Failed(_)) | None => (restore.to, is_done),
         };

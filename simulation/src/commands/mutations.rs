@@ -32,9 +32,11 @@ pub struct Options {
 
 /// The mutation of this name.
 pub fn named(name: &str) -> Option<Mutation> {
-    Mutation::ALL
-        .into_iter()
-        .find(|mutation| mutation.name() == name)
+    all().find(|mutation| mutation.name() == name)
+}
+
+fn all() -> impl Iterator<Item = Mutation> {
+    Mutation::ALL.into_iter().chain(Mutation::REGIONS)
 }
 
 /// Breaks the named rule in this process's simulations from now on.
@@ -43,7 +45,7 @@ pub fn named(name: &str) -> Option<Mutation> {
 /// What to do instead.
 pub fn break_rule(name: &str) -> Result<Mutation, String> {
     let Some(mutation) = named(name) else {
-        let names: Vec<String> = Mutation::ALL.iter().map(|one| one.name()).collect();
+        let names: Vec<String> = all().map(Mutation::name).collect();
         return Err(format!(
             "there is no mutation {name}; there are: {}",
             names.join(", ")
@@ -97,6 +99,10 @@ mod searching {
         let wanted = match &options.only {
             None => Mutation::ALL.to_vec(),
             Some(name) => match break_rule(name) {
+                Ok(mutation) if Mutation::REGIONS.contains(&mutation) => {
+                    eprintln!("{name} needs the workers: run `regions --mutation {name}`");
+                    return ExitCode::from(2);
+                }
                 Ok(mutation) => vec![mutation],
                 Err(error) => {
                     eprintln!("{error}");
@@ -189,10 +195,6 @@ mod searching {
             | Mutation::SpareHalfCopiedSuccessor
             | Mutation::DemandFlawlessSuccessor => "evacuations",
             Mutation::RebuildWithoutSource | Mutation::RebuildLostSite => "rebuilds",
-            Mutation::AdmitStaleWorker => "intakes",
-            Mutation::AdvanceBaseAlone
-            | Mutation::ReleaseNewestBase
-            | Mutation::KeepReplacedBase => "backups",
             Mutation::CancelKeepsRestoring => "cancelled-restores",
             Mutation::PurgeBeforeExpiry | Mutation::RemoveDeletedReplicas => "undeletions",
             Mutation::KeepOneTooFew

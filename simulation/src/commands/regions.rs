@@ -1,31 +1,47 @@
-//! Seeds of two clusters with far copies and backups. One seed is shown in full; of several, those that break each rule are listed.
+//! Runs two clusters with far copies and backups: one seed or transcript in full, or many seeds, listed by the rule that they break.
 
 use super::child;
 use super::mutations::{break_rule, turn_on};
 use super::search::{fresh_seed, show_progress};
-use clap::Args;
+use clap::{ArgGroup, Args};
 use parking_lot::Mutex;
-use simulation::regions::{self, plan::Plan};
+use simulation::regions::{self, Rule, Violation, plan::Plan};
+use simulation::shrink::Trial;
 use simulation::timeline::Recording;
 use std::collections::BTreeMap;
+use std::fs;
 use std::num::NonZero;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-/// Most seeds take a few seconds.
-const SEED_TIME_MAX: Duration = Duration::from_secs(600);
+/// Most runs take a few seconds.
+const RUN_TIME_MAX: Duration = Duration::from_secs(600);
 const SEEDS_LISTED_MAX: usize = 12;
 /// Begins each line of a run that reports a broken rule.
 const BROKEN: &str = "BROKE ";
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("one").conflicts_with_all(["seeds", "from", "jobs"])))]
 pub struct Options {
     /// Run only this seed.
-    #[arg(long, conflicts_with_all = ["seeds", "from", "jobs"])]
+    #[arg(long, group = "one")]
     seed: Option<u64>,
-    /// Print the steps, jobs and points of that seed as they happen. Twice: also the events inside each cluster.
-    #[arg(long, action = clap::ArgAction::Count, requires = "seed")]
+    /// Run this transcript.
+    #[arg(long, group = "one", value_name = "FILE")]
+    replay: Option<PathBuf>,
+    /// Print the steps, jobs and points as they happen. Twice: also the events inside each cluster.
+    #[arg(long, action = clap::ArgAction::Count, requires = "one")]
     trace: u8,
+    /// Stop as soon as this rule breaks, and ignore the others.
+    #[arg(long)]
+    rule: Option<Rule>,
+    /// Write the plan to this file. With --rule, first leave out all that is not needed to break it.
+    #[arg(long, value_name = "FILE", requires = "one", conflicts_with = "trace")]
+    write: Option<PathBuf>,
+    /// How long to spend on making it small, in seconds.
+    #[arg(long, default_value_t = 120, requires = "write")]
+    shrink_s: u32,
     /// How many seeds.
     #[arg(long, default_value = "200")]
     seeds: NonZero<u32>,
@@ -35,43 +51,107 @@ pub struct Options {
     /// Processes at once; by default, one for each processor.
     #[arg(long)]
     jobs: Option<NonZero<usize>>,
-    /// Break this rule on purpose (needs the feature `mutations`).
+    /// Make this mistake on purpose (needs the feature `mutations`). A search omits the rules that a seed also breaks without it.
     #[arg(long, value_name = "NAME")]
     mutation: Option<String>,
 }
 
-/// Runs the seeds. Fails if any breaks a rule.
+/// The broken rules of one run, by name.
+type Broken = BTreeMap<String, Violation>;
+
+/// Exits with 1 if a rule breaks, and with 2 if nothing could be run.
 pub fn regions(options: &Options) -> ExitCode {
-    if let Some(Err(error)) = options.mutation.as_deref().map(break_rule) {
-        eprintln!("{error}");
-        return ExitCode::from(2);
+    match run(options) {
+        Ok(is_fine) => ExitCode::from(u8::from(!is_fine)),
+        Err(error) => {
+            eprintln!("{error}");
+            ExitCode::from(2)
+        }
     }
-    let is_fine = match options.seed {
-        Some(seed) => run_one(seed, options),
-        None => run_many(options),
-    };
-    ExitCode::from(u8::from(!is_fine))
 }
 
-fn run_one(seed: u64, options: &Options) -> bool {
-    turn_on(options.mutation.as_deref());
-    let recording = |level| {
-        if options.trace >= level {
-            Recording::Print
-        } else {
-            Recording::Off
+fn run(options: &Options) -> Result<bool, String> {
+    options.mutation.as_deref().map(break_rule).transpose()?;
+    let plan = match (options.seed, &options.replay) {
+        (Some(seed), _) => Plan::drawn(seed),
+        (None, Some(file)) => {
+            let text = fs::read_to_string(file)
+                .map_err(|it| format!("{} can't be read: {it}", file.display()))?;
+            Plan::parse(&text).map_err(|it| format!("{}: {it}", file.display()))?
         }
+        (None, None) => return Ok(run_many(options)),
     };
-    let outcome = regions::run(Plan::drawn(seed), recording(1), recording(2));
-    for (rule, what) in &outcome.findings.broken {
-        println!("{BROKEN}{rule:?}: {what}");
+    match &options.write {
+        Some(file) => write(plan, file, options).map(|()| true),
+        None => Ok(run_one(plan, options)),
+    }
+}
+
+fn run_one(plan: Plan, options: &Options) -> bool {
+    turn_on(options.mutation.as_deref());
+    let recording = |level| match options.trace >= level {
+        true => Recording::Print,
+        false => Recording::Off,
+    };
+    let mut outcome = regions::run(plan, options.rule, recording(1), recording(2));
+    outcome
+        .findings
+        .broken
+        .retain(|rule, _| options.rule.is_none_or(|it| it == *rule));
+    for (rule, Violation { at_us, what }) in &outcome.findings.broken {
+        println!("{BROKEN}{rule} at {at_us} us: {what}");
     }
     let (seconds, sights) = (outcome.nanoseconds as f64 / 1e9, &outcome.findings.sights);
     println!(
-        "seed {seed}: {seconds:.1} s of virtual time, compared {sights:?}, hash {:016x}",
+        "{seconds:.1} s of virtual time, compared {sights:?}, hash {:016x}",
         outcome.hash
     );
     outcome.findings.broken.is_empty()
+}
+
+fn write(mut plan: Plan, file: &Path, options: &Options) -> Result<(), String> {
+    let mut head = String::new();
+    if let Some(rule) = options.rule {
+        let length = plan.length();
+        println!("making it small, for about {} s at most", options.shrink_s);
+        let until = Instant::now() + Duration::from_secs(options.shrink_s.into());
+        let shrunk = plan.shrink(&mut Trials {
+            options,
+            rule,
+            until,
+        });
+        plan = shrunk
+            .ok_or_else(|| format!("this run does not break {rule}, so nothing was written"))?;
+        println!(
+            "{} of {length} steps, faults and commands are left",
+            plan.length()
+        );
+        head = match &options.mutation {
+            Some(name) => format!("# mutation: {name} breaks {rule}\n"),
+            None => format!("# known fault: {rule}\n"),
+        };
+    }
+    fs::write(file, head + &plan.to_text())
+        .map_err(|it| format!("{} can't be written: {it}", file.display()))
+}
+
+struct Trials<'a> {
+    options: &'a Options,
+    rule: Rule,
+    until: Instant,
+}
+
+impl Trial<Plan> for Trials<'_> {
+    fn breaks(&mut self, plan: &Plan) -> Option<u64> {
+        let file = tempfile::NamedTempFile::new().ok()?;
+        fs::write(&file, plan.to_text()).ok()?;
+        let broken = find_broken(["--replay", file.path().to_str()?], self.options);
+        Some(broken.get(&self.rule.to_string())?.at_us)
+    }
+
+    fn may_go_on(&self) -> bool {
+        Instant::now() < self.until
+    }
 }
 
 fn run_many(options: &Options) -> bool {
@@ -88,7 +168,10 @@ fn run_many(options: &Options) -> bool {
     println!("{count} seeds of two clusters from {from} on");
     let work = || {
         for seed in std::iter::from_fn(|| seeds.lock().next()) {
-            let broken = run_child(seed, options.mutation.as_deref());
+            let broken = find_broken(["--seed", &seed.to_string()], options);
+            if options.rule.is_some() && !broken.is_empty() {
+                seeds.lock().end = from;
+            }
             let mut results = results.lock();
             results.insert(seed, broken);
             show_progress(results.len() as u64, count, begun);
@@ -101,9 +184,9 @@ fn run_many(options: &Options) -> bool {
     });
     let (results, mut rules) = (results.into_inner(), BTreeMap::<_, Vec<_>>::new());
     for (seed, broken) in &results {
-        broken
-            .iter()
-            .for_each(|(rule, what)| rules.entry(rule).or_default().push((seed, what)));
+        for (rule, it) in broken {
+            rules.entry(rule).or_default().push((seed, &it.what));
+        }
     }
     for (rule, seeds) in rules {
         println!("\n{rule}: {} seeds", seeds.len());
@@ -111,39 +194,54 @@ fn run_many(options: &Options) -> bool {
             println!("    regions --seed {seed}: {what:.240}");
         }
     }
-    let failed = results.values().filter(|it| !it.is_empty()).count() as u64;
+    let failed = results.values().filter(|it| !it.is_empty()).count();
     println!(
-        "\nseeds {from} to {}: {} passed, {failed} failed, in {} s",
-        from + count - 1,
-        count - failed,
+        "\ntwo clusters, seeds {from} to {}: {} passed, {failed} failed, in {} s",
+        from + results.len() as u64 - 1,
+        results.len() - failed,
         begun.elapsed().as_secs()
     );
     failed == 0
 }
 
-/// The rules that a seed breaks, each with what was found.
-fn run_child(seed: u64, mutation: Option<&str>) -> Vec<(String, String)> {
+/// The rules that a seed or transcript breaks. With a mutation, only those that it keeps without.
+fn find_broken(source: [&str; 2], options: &Options) -> Broken {
+    let mut broken = run_child(source, options.rule, options.mutation.as_deref());
+    if options.mutation.is_some() && !broken.is_empty() {
+        let anyway = run_child(source, options.rule, None);
+        broken.retain(|rule, _| !anyway.contains_key(rule));
+    }
+    broken
+}
+
+fn run_child(source: [&str; 2], rule: Option<Rule>, mutation: Option<&str>) -> Broken {
     let ended = std::env::current_exe().and_then(|program| {
         let mut command = Command::new(program);
-        command.args(["regions", "--seed", &seed.to_string()]);
-        command.args(mutation.iter().flat_map(|name| ["--mutation", name]));
-        child::run(command, SEED_TIME_MAX)
+        command.arg("regions").args(source);
+        command.args(rule.map(|it| format!("--rule={it}")));
+        command.args(mutation.map(|it| format!("--mutation={it}")));
+        child::run(command, RUN_TIME_MAX)
     });
     let output = match ended {
-        Ok(ended) if ended.is_success => return Vec::new(),
+        Ok(ended) if ended.is_success => return Broken::new(),
         Ok(ended) => ended.output,
         Err(error) => error.to_string(),
     };
-    let broken = output
-        .lines()
-        .filter_map(|it| it.strip_prefix(BROKEN)?.split_once(": "));
-    let broken = Vec::from_iter(broken.map(|(rule, what)| (rule.to_owned(), what.to_owned())));
-    match broken.is_empty() {
+    let mut broken = Broken::from_iter(output.lines().filter_map(|line| {
+        let (rule, rest) = line.strip_prefix(BROKEN)?.split_once(" at ")?;
+        let (at_us, what) = rest.split_once(" us: ")?;
+        Some((
+            rule.to_owned(),
+            Violation {
+                at_us: at_us.parse().ok()?,
+                what: what.to_owned(),
+            },
+        ))
+    }));
+    if broken.is_empty() {
         // A panic has its message on the second line.
-        true => vec![(
-            "Crash".to_owned(),
-            Vec::from_iter(output.trim().lines().take(2)).join(" "),
-        )],
-        false => broken,
+        let what = Vec::from_iter(output.trim().lines().take(2)).join(" ");
+        broken.insert("crash".to_owned(), Violation { at_us: 0, what });
     }
+    broken
 }

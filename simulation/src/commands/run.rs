@@ -119,7 +119,7 @@ pub fn headline(failure: &Failure) -> String {
 /// A run's numbers.
 pub fn describe(summary: &Summary) -> String {
     format!(
-        "{:.1} s of virtual time, {} events, {} of {} operations answered, {} faults, {} promotions, {} shrinks, {} growths, {} deactivations, {} sites failed over by the policy, {} takeovers in a site, {} replicas added or removed, {} forced generations, {} rises of the level, {} starts with the version before, {} losses of all kernels, {} disks put back, {} found out, {} runs ended by a loss in kvdb, {} snapshots, {} of groups, {} cut again, {} clones, {} origins deleted, {} restores, {} reads of images, {} lists of changes, {} older copies used, {} successors swapped, {} replayed, {} bad blocks in them, {} OK verdicts, {} refusals by planners, {} undeleted, {} scheduled snapshots, {} pruned, {} restores of kvdb, {} replicas evacuated, {} rebuilt, {} rebalanced, {} jobs cancelled, {} clones flattened, {} restores from outside, {} backups, {} increments in them, hash {:016x}",
+        "{:.1} s of virtual time, {} events, {} of {} operations answered, {} faults, {} promotions, {} shrinks, {} growths, {} deactivations, {} sites failed over by the policy, {} takeovers in a site, {} replicas added or removed, {} forced generations, {} rises of the level, {} starts with the version before, {} losses of all kernels, {} disks put back, {} found out, {} runs ended by a loss in kvdb, {} snapshots, {} of groups, {} cut again, {} clones, {} origins deleted, {} restores, {} reads of images, {} lists of changes, {} older copies used, {} successors swapped, {} replayed, {} bad blocks in them, {} OK verdicts, {} refusals by planners, {} undeleted, {} scheduled snapshots, {} pruned, {} restores of kvdb, {} replicas evacuated, {} rebuilt, {} rebalanced, {} jobs cancelled, {} clones flattened, hash {:016x}",
         summary.nanoseconds as f64 / 1e9,
         summary.events,
         summary.answered,
@@ -162,9 +162,6 @@ pub fn describe(summary: &Summary) -> String {
         summary.rebalanced,
         summary.jobs_cancelled,
         summary.flattened,
-        summary.received,
-        summary.backed_up,
-        summary.increments,
         summary.hash
     )
 }

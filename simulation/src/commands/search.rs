@@ -69,16 +69,12 @@ pub enum Only {
     Rollbacks,
     /// Automatic rebuilds, maintenance and rebalancing.
     Rebuilds,
-    /// Any of the following seven.
+    /// Any of the following five.
     Operations,
     /// Evacuations of nodes.
     Evacuations,
     /// Restores of volumes that are cancelled.
     CancelledRestores,
-    /// Restores from outside.
-    Intakes,
-    /// Backups.
-    Backups,
     /// Volumes that are deleted and undeleted.
     Undeletions,
     /// A snapshot schedule.
@@ -97,8 +93,6 @@ impl Only {
             Only::CancelledRestores => {
                 scenario.has_wish(|it| matches!(it, Wish::CancelRestoreHalfway { .. }))
             }
-            Only::Intakes => scenario.has_wish(|it| matches!(it, Wish::ReceiveVolume { .. })),
-            Only::Backups => scenario.has_wish(|it| matches!(it, Wish::BackUp { .. })),
             Only::Undeletions => scenario.has_wish(|it| matches!(it, Wish::UndeleteVolume { .. })),
             Only::Schedules => scenario.has_wish(|it| matches!(it, Wish::SetSchedule { .. })),
             Only::KvdbRestores => scenario.has_wish(|it| matches!(it, Wish::RestoreKvdb { .. })),

@@ -1,9 +1,11 @@
-//! Applications write to every open volume of both clusters, in short visits. One that finds its volume changed from outside reads it first.
+//! Applications write to every open volume of both clusters, in visits of up to a second. One that finds its volume changed from outside reads it first.
 
 use super::content::{self, ZEROES};
+use super::operator::streams::COPY_SUFFIX;
 use super::world::{Handle, Place, World};
 use crate::cluster::port::HostRequest;
 use futures_util::FutureExt;
+use isthmus_catalog::Durability;
 use isthmus_engine::{BLOCK_BYTES, VolumeId};
 use isthmus_host::{ClientRequest, Outcome};
 use isthmus_runtime::{Task, sleep, spawn};
@@ -22,6 +24,11 @@ struct Visit {
     process: u64,
     volume: VolumeId,
     bytes: u64,
+    writes: usize,
+    /// The time after each write.
+    pause: Duration,
+    /// Whether a write counts as acknowledged only after a flush.
+    flushes: bool,
 }
 
 pub async fn run(world: Handle) {
@@ -52,11 +59,16 @@ impl World {
                 if let Some((place, process)) =
                     place.and_then(|it| Some((it, self.processes.get(&it)?.token)))
                 {
+                    // Changes can be imported only into a copy that nobody has written to.
+                    let only_reads = record.name.ends_with(COPY_SUFFIX) && self.random.chance(3, 4);
                     visits.push(Visit {
                         place,
                         process,
                         volume,
                         bytes: record.bytes,
+                        writes: if only_reads { 0 } else { WRITES_PER_VISIT },
+                        pause: PERIOD * self.random.below(2) as u32 / 4,
+                        flushes: record.policy.durability == Durability::Flush,
                     });
                 }
             }
@@ -73,10 +85,11 @@ impl Visit {
             return;
         }
         self.read_if_changed(&world).await;
-        for _ in 0..WRITES_PER_VISIT {
+        for _ in 0..self.writes {
             if !self.write(&world).await {
                 break;
             }
+            sleep(self.pause).await;
         }
         let left = world.with(move |world| {
             if self.is_connected(world) {
@@ -97,7 +110,7 @@ impl Visit {
             let record = world.catalog(key.0).volumes.get(&key.1)?;
             let is_primary =
                 record.primary?.node.0 as usize == self.place.1 + 1 && record.bytes == self.bytes;
-            is_primary.then(|| world.check_first_read(key, version, found))
+            (is_primary && record.restore.is_none()).then(|| world.check_read(key, version, &found))
         });
         compared.await
     }
@@ -144,7 +157,7 @@ impl Visit {
         let Some((answer, version, blocks, write)) = sent.await else {
             return false;
         };
-        let is_done = matches!(answer.await, Ok(Outcome::Done));
+        let is_done = matches!(answer.await, Ok(Outcome::Done)) && self.flush(world).await;
         if is_done {
             world
                 .with(move |it| it.checkers.expectations.holds(key, version, blocks, write))
@@ -153,7 +166,16 @@ impl Visit {
         is_done
     }
 
+    async fn flush(self, world: &Handle) -> bool {
+        let flush = HostRequest::Submit(ClientRequest::Flush);
+        !self.flushes
+            || matches!(
+                world.ask_host(self.place, self.volume, flush).await,
+                Outcome::Done
+            )
+    }
+
     fn is_connected(self, world: &World) -> bool {
-        (world.processes.get(&self.place)).is_some_and(|it| it.token == self.process)
+        world.is_alive(self.place, self.process)
     }
 }

@@ -1,6 +1,6 @@
 //! An object store that loses, delays, corrupts and refuses. Both clusters use it for one repository.
 
-use super::plan::Damage;
+use super::plan::{Damage, Folder};
 use super::process::now;
 use crate::clock::wall_ms;
 use crate::timeline::{Recording, Timeline};
@@ -94,7 +94,8 @@ impl State {
     /// Harms one object of the folder, and returns its path.
     pub fn harm(&mut self, damage: Damage) -> Option<String> {
         let (Damage::Lost(folder) | Damage::Corrupt(folder) | Damage::Unreadable(folder)) = damage;
-        let mut paths = Vec::from_iter(self.below(folder).map(|it| it.0.clone()));
+        let folder = format!("{folder:?}").to_lowercase();
+        let mut paths = Vec::from_iter(self.below(&folder).map(|it| it.0.clone()));
         let at = self.random.below(paths.len().max(1) as u64) as usize;
         let path = (!paths.is_empty()).then(|| paths.swap_remove(at))?;
         match damage {
@@ -209,7 +210,7 @@ impl ObjectStore for Client {
         let deleted = self.request(|state| {
             // No prune can tell a hidden backup's packs from garbage.
             if path.starts_with("data/") && !state.hidden.is_empty() {
-                state.damage.insert(Damage::Lost("data"));
+                state.damage.insert(Damage::Lost(Folder::Data));
             }
             state.unreadable.remove(path);
             (state.deleted).extend(state.objects.remove_entry(path).map(|it| it.0));

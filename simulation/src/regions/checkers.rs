@@ -1,26 +1,38 @@
-//! What must hold for far copies and backups. Each module says why.
+//! The rules of far copies, backups and streams. Each module says why its rules must hold.
 
 pub mod backups;
 mod expectations;
 pub mod images;
+mod keeping;
+mod own_writes;
 mod points;
+mod roles;
 mod status;
+mod streams;
 
 pub use status::watch;
 
 use super::world::{ENDS, PROTECTION, World};
+use clap::ValueEnum;
 use isthmus_catalog::{Catalog, ProtectionRecord};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// A rule that a run may break.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Rule {
     /// Each cluster keeps the rules of its own checkers, and heals after the faults.
     Cluster,
     /// A received point equals the one that was cut.
     PointContent,
-    /// A backup, and a volume restored from it, equal the snapshot that it was made from.
+    /// A backup equals the snapshot that it was made from.
     BackupContent,
+    /// A restored volume equals its backup.
+    RestoreContent,
+    /// An imported volume equals the exported snapshot.
+    ImportContent,
+    /// After a failed or cancelled restore, import or transfer, an open volume is as it was before.
+    UndoContent,
     /// After a failover, the volumes equal the chosen point.
     FailoverContent,
     /// After a relocation, the volumes have every acknowledged write.
@@ -29,6 +41,18 @@ pub enum Rule {
     RelocationPolicy,
     /// A relocation that was accepted ends by itself (I23).
     RelocationEnds,
+    /// Both ends serve only after a failover, and only until the old source hears of it.
+    OneWriter,
+    /// Writes that the peer lacks are kept in a snapshot when its data replaces them (I22).
+    OwnWrites,
+    /// A received point has a higher number than the one before.
+    NewestPoint,
+    /// A received point stays for the minimum retention, and while its peer is removed.
+    Retention,
+    /// Keep rules spare the point that was transferred last.
+    CommonPoint,
+    /// Backups hold exactly the snapshots that they need, and each base belongs to its volume's newest backup.
+    Holds,
     /// A point never goes into the copy of another volume (I21).
     Identity,
     /// A received point, or a backup, is deleted only by an operator, or for newer ones (I22).
@@ -51,6 +75,8 @@ pub enum Rule {
     Retry,
     /// Every job ends once the faults have.
     JobEnds,
+    /// An operator can then make one end the source, and the other its receiver.
+    RoleProgress,
     /// A new point then arrives, or an end says why not.
     PointProgress,
     /// A new backup then succeeds, and can be restored.
@@ -64,18 +90,38 @@ pub enum Sight {
     Point,
     Backup,
     Restore,
+    Import,
+    Undo,
+    OwnWrites,
     Failover,
     Relocation,
     KeepRule,
+    /// The run has reached the last checks. A job that does not end, or a loss in kvdb, stops it earlier.
+    End,
 }
 
-/// What the checkers have seen in one run.
+/// The checkers' results for one run.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Findings {
     /// The first violation of each broken rule.
-    pub broken: BTreeMap<Rule, String>,
+    pub broken: BTreeMap<Rule, Violation>,
     /// How often each comparison was made.
     pub sights: BTreeMap<Sight, u64>,
+}
+
+/// How a rule was broken.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// The true time, in microseconds.
+    pub at_us: u64,
+    /// The finding, for people.
+    pub what: String,
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
 }
 
 /// All checkers.
@@ -85,7 +131,12 @@ pub struct Checkers {
     pub expectations: expectations::Expectations,
     pub images: images::Images,
     pub points: points::Points,
+    pub keeping: keeping::Keeping,
     pub backups: backups::Backups,
+    /// The exported images, by their snapshots' names.
+    exported: BTreeMap<String, images::Image>,
+    /// Whether an operator has asked to fail over, or to confirm a role.
+    pub may_both_serve: bool,
     /// The names of the snapshots whose deletion the operator has asked for, with the cluster.
     pub deleted_by_hand: BTreeSet<(usize, String)>,
 }
@@ -106,8 +157,9 @@ impl<'a> Commit<'a> {
         Some([before?, after?]).filter(|[before, after]| before.id == after.id)
     }
 
+    /// Whether the catalog was replaced, by a forced generation or a rollback of all nodes.
     fn is_forced(self) -> bool {
-        self.before.lineage != self.after.lineage
+        self.before.lineage != self.after.lineage || self.after.revision <= self.before.revision
     }
 }
 
@@ -117,10 +169,13 @@ impl World {
         self.note_commit(commit);
         self.follow_expectations(commit);
         self.follow_points(commit);
+        self.check_roles(commit);
+        self.check_keeping(commit);
         self.follow_backups(commit);
+        self.follow_streams(commit);
     }
 
-    fn saw(&mut self, sight: Sight) {
+    pub(super) fn saw(&mut self, sight: Sight) {
         *self.checkers.findings.sights.entry(sight).or_default() += 1;
     }
 

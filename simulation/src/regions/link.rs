@@ -139,12 +139,10 @@ impl Connection {
     async fn carry(self, world: &Handle, bytes: usize) -> Result<(), String> {
         loop {
             let state = world.with(move |world| {
-                let lives =
-                    (world.processes.get(&self.to)).is_some_and(|it| it.token == self.server);
                 (
                     world.has_route(self.from, self.to),
-                    lives,
-                    world.plan.bytes_per_second,
+                    world.is_alive(self.to, self.server),
+                    world.plan.setup.bytes_per_second,
                 )
             });
             match state.await {

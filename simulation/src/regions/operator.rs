@@ -4,18 +4,20 @@
 
 pub mod backups;
 pub mod far;
+pub mod streams;
+mod volumes;
 
 use super::link::Cut;
-use super::plan::{FAULTS_END, Side, Step};
+use super::plan::{PlannedStep, Side, Step};
 use super::process::now;
 use super::seams::Adapter;
 use super::settling;
 use super::world::{ENDS, Handle, World};
 use crate::scenario::Micros;
 use crate::schedule::MICROSECOND;
-use isthmus_catalog::{Answer, Command, JobCommand, OnPeerLoss, VolumeCommand, VolumePolicy};
-use isthmus_engine::{BLOCK_BYTES, VolumeId};
-use isthmus_runtime::{detach, sleep};
+use isthmus_advice::rejection::Rejection;
+use isthmus_catalog::{Answer, Command, JobCommand};
+use isthmus_runtime::{Instant, detach, sleep};
 use isthmusd_workers::Node;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,6 +26,7 @@ use std::time::Duration;
 /// The names of the volumes that are protected and backed up. The scenarios' commands use them too.
 pub const VOLUMES: [&str; 3] = ["v1", "v2", "v3"];
 const COMMIT_WITHIN: Duration = Duration::from_secs(5);
+const LOOK: Duration = Duration::from_millis(250);
 const SET_UP_TRIES: usize = 40;
 
 /// The operator at one cluster.
@@ -41,7 +44,7 @@ pub async fn run(world: Handle) {
     detach(async move {
         tokio::join!(first.set_up(true), first.other().set_up_alone());
     });
-    for (at_us, side, step) in world.with(|it| it.plan.steps.clone()).await {
+    for PlannedStep { at_us, side, step } in world.with(|it| it.plan.steps.clone()).await {
         sleep_until(at_us).await;
         let end = world.with(move |world| {
             let end = world.end_of(side);
@@ -54,7 +57,7 @@ pub async fn run(world: Handle) {
         };
         detach(async move { _ = operator.take(step).await });
     }
-    sleep_until(FAULTS_END).await;
+    sleep_until(world.with(|it| it.plan.setup.faults_end_us).await).await;
     settling::run(&world).await;
     world.with(|it| it.is_over = true).await;
 }
@@ -76,8 +79,8 @@ impl World {
 
     /// Takes a step that is a fault of the link or the store.
     fn strike(&mut self, end: usize, step: Step) {
-        let now = self.now;
-        let until = |for_us: Micros| (now + for_us * MICROSECOND).min(FAULTS_END * MICROSECOND);
+        let (now, end_us) = (self.now, self.plan.setup.faults_end_us);
+        let until = |for_us: Micros| (now + for_us * MICROSECOND).min(end_us * MICROSECOND);
         match step {
             Step::CutLink { for_us } => self.routes.0.push((Cut::All, until(for_us))),
             Step::CutSite { site, for_us } => {
@@ -86,7 +89,8 @@ impl World {
             Step::CutOutgoing { for_us } => self.routes.0.push((Cut::Outgoing(end), until(for_us))),
             Step::StoreDown { for_us } => self.bucket.state().down_until = until(for_us),
             Step::StoreFlaky { for_us } => self.bucket.state().flaky_until = until(for_us),
-            Step::Damage(damage) => {
+            Step::RepeatWrites { for_us } => self.repeats_writes_until[end] = until(for_us),
+            Step::Damage { damage } => {
                 let path = self.bucket.state().harm(damage);
                 self.note("store", || format!("harms {path:?}"));
             }
@@ -139,6 +143,14 @@ impl Operator {
         None
     }
 
+    /// A planner's result, unless it is a refusal.
+    async fn unless_refused<T>(&self, planned: Result<T, Rejection>) -> Option<T> {
+        match planned {
+            Ok(plan) => Some(plan),
+            Err(rejection) => self.refused(rejection.error.to_string()).await,
+        }
+    }
+
     async fn wall_ms(&self) -> u64 {
         let end = self.end;
         self.world
@@ -146,7 +158,12 @@ impl Operator {
             .await
     }
 
-    async fn random(&self) -> u64 {
+    async fn sleep_during_faults(&self, for_us: Micros) {
+        let end_us = self.world.with(|it| it.plan.setup.faults_end_us).await;
+        sleep_until((now() / MICROSECOND + for_us).min(end_us)).await;
+    }
+
+    pub async fn random(&self) -> u64 {
         self.world.with(|it| it.random.next_u64()).await
     }
 
@@ -158,7 +175,8 @@ impl Operator {
             | Step::CutOutgoing { .. }
             | Step::StoreDown { .. }
             | Step::StoreFlaky { .. }
-            | Step::Damage(_) => {
+            | Step::RepeatWrites { .. }
+            | Step::Damage { .. } => {
                 world.with(move |it| it.strike(end, step)).await;
             }
             Step::FillDisks { for_us } => {
@@ -166,12 +184,12 @@ impl Operator {
                     .with(move |it| Arc::clone(&it.disks.are_nearly_full[end]))
                     .await;
                 is_full.store(true, Relaxed);
-                sleep_during_faults(for_us).await;
+                self.sleep_during_faults(for_us).await;
                 is_full.store(false, Relaxed);
             }
             Step::HideBackups { for_us } => {
                 world.with(|it| it.bucket.state().hide_backups()).await;
-                sleep_during_faults(for_us).await;
+                self.sleep_during_faults(for_us).await;
                 world.with(|it| it.bucket.state().show_backups()).await;
             }
             Step::Reinstall { keeps_id } => {
@@ -183,25 +201,14 @@ impl Operator {
                 self.set_up(was_source.await).await;
             }
             Step::CreateVolume => self.create_volume().await?,
-            Step::DeleteVolume => {
-                let (volume, catalog) = (self.any_volume().await?, world.catalog(end).await);
-                let idle = Some(catalog.volumes.get(&volume)?.epoch);
-                self.commit(Command::Volume(VolumeCommand::Delete { volume, idle }))
-                    .await?;
-            }
-            Step::ChangePolicy => {
-                let (volume, catalog) = (self.any_volume().await?, world.catalog(end).await);
-                // A standby copy's policy is not the source's.
-                catalog.volumes.get(&volume).filter(|it| !it.is_standby)?;
-                let on_peer_loss = Some(OnPeerLoss::Suspend);
-                let change = VolumeCommand::ChangePolicy {
-                    volume,
-                    on_peer_loss,
-                    durability: None,
-                    preferred_domain: None,
-                };
-                self.commit(Command::Volume(change)).await?;
-            }
+            Step::DeleteVolume
+            | Step::ExpandVolume
+            | Step::LabelVolume { .. }
+            | Step::ChangePolicy => self.change_volume(step).await?,
+            Step::Export {
+                only_changes,
+                is_truncated,
+            } => self.export(only_changes, is_truncated).await?,
             Step::CancelJob => {
                 let running =
                     Vec::from_iter(world.catalog(end).await.jobs.running().map(|it| it.0));
@@ -211,6 +218,8 @@ impl Operator {
             }
             Step::RotateKeys
             | Step::BackUp
+            | Step::BackUpSnapshot
+            | Step::RestoreAndCancel
             | Step::Restore { .. }
             | Step::Check
             | Step::Prune
@@ -230,9 +239,12 @@ impl Operator {
                 insist(|| self.create_volume()).await;
             }
         }
-        let plan = self
-            .world
-            .with(|it| (it.plan.point_every_seconds, it.plan.backup_every_seconds));
+        let plan = self.world.with(|it| {
+            (
+                it.plan.setup.point_every_seconds,
+                it.plan.setup.backup_every_seconds,
+            )
+        });
         let (point_every, backup_every) = plan.await;
         if point_every.is_some() {
             insist(|| self.pair()).await;
@@ -248,32 +260,9 @@ impl Operator {
 
     /// The part of it that needs no volume and no peer.
     async fn set_up_alone(self) {
-        if self.world.with(|it| it.plan.has_repository).await {
+        if self.world.with(|it| it.plan.setup.has_repository).await {
             insist(|| self.enter_keys()).await;
         }
-    }
-
-    async fn create_volume(&self) -> Option<()> {
-        let catalog = self.world.catalog(self.end).await;
-        let name = VOLUMES
-            .iter()
-            .find(|it| catalog.volumes.named(it).is_none())?;
-        let create = VolumeCommand::Create {
-            name: (*name).to_owned(),
-            bytes: self.world.pick(vec![16, 64, 64, 300]).await? * BLOCK_BYTES,
-            block_bytes: 4096,
-            policy: VolumePolicy::default(),
-            replicas_per_domain: 1,
-        };
-        self.commit(Command::Volume(create)).await.map(drop)
-    }
-
-    async fn any_volume(&self) -> Option<VolumeId> {
-        let catalog = self.world.catalog(self.end).await;
-        let volumes = VOLUMES
-            .iter()
-            .filter_map(|it| Some(catalog.volumes.named(it)?.0));
-        self.world.pick(Vec::from_iter(volumes)).await
     }
 }
 
@@ -288,8 +277,23 @@ pub async fn insist<T, F: Future<Output = Option<T>>>(command: impl Fn() -> F) -
     None
 }
 
-async fn sleep_during_faults(for_us: Micros) {
-    sleep_until((now() / MICROSECOND + for_us).min(FAULTS_END)).await;
+/// Returns whether the condition has come true in time.
+pub async fn until(
+    world: &Handle,
+    within: Duration,
+    is_true: impl Fn(&World) -> bool + Clone + Send + 'static,
+) -> bool {
+    let begun = Instant::now();
+    loop {
+        let is_true = is_true.clone();
+        if world.with(move |it| is_true(it)).await {
+            return true;
+        }
+        if begun.elapsed() > within {
+            return false;
+        }
+        sleep(LOOK).await;
+    }
 }
 
 async fn sleep_until(at_us: Micros) {

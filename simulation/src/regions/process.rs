@@ -39,7 +39,7 @@ pub struct Process {
     adapter: Adapter,
 }
 
-/// What the workers keep on their nodes' disks.
+/// The workers' files on their nodes' disks.
 pub struct Disks {
     /// The repositories' caches are real files. They change nothing but the requests to the store.
     pub caches: TempDir,
@@ -75,6 +75,13 @@ impl World {
                 .spawn(async { drop(sender.send(work(node, adapter).await)) });
         }
         result
+    }
+
+    /// Whether the process with this token still runs.
+    pub fn is_alive(&self, place: Place, token: u64) -> bool {
+        self.processes
+            .get(&place)
+            .is_some_and(|it| it.token == token)
     }
 
     pub(super) fn follow_processes(&mut self, end: usize) {

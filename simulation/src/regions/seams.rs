@@ -30,6 +30,8 @@ use tokio::sync::Notify;
 
 /// The time of a message between two nodes.
 const DELAY: Duration = Duration::from_millis(1);
+/// The longest delay of a repeated write.
+const REPEAT_MS_MAX: u64 = 4_000;
 
 /// Implements every seam for one process.
 #[derive(Clone)]
@@ -44,7 +46,7 @@ pub struct Adapter {
     pub bucket: Bucket,
 }
 
-/// What a process knows without asking.
+/// A process's local view of its cluster.
 pub struct View {
     pub sessions: Mutex<BTreeSet<NodeId>>,
     catalog: Mutex<Arc<Catalog>>,
@@ -175,11 +177,24 @@ impl Volumes for Adapter {
         worker: (JobId, u64),
         request: ClientRequest,
     ) -> BoxFuture<'_, Outcome> {
-        (self.world).ask_host(
-            self.place,
-            volume,
-            HostRequest::SubmitForJob(worker, request),
-        )
+        let (place, token, repeated) = (self.place, self.token, request.clone());
+        drop(self.world.with(move |world| {
+            if let Some(operator) = world.awaited_writes.remove(&(place.0, worker.0)) {
+                _ = operator.send(());
+            }
+            if world.now < world.repeats_writes_until[place.0] {
+                let late = Duration::from_millis(world.random.below(REPEAT_MS_MAX));
+                world.spawn(|world| async move {
+                    sleep(late).await;
+                    if world.with(move |it| it.is_alive(place, token)).await {
+                        world
+                            .ask_host(place, volume, HostRequest::SubmitForJob(worker, repeated))
+                            .await;
+                    }
+                });
+            }
+        }));
+        (self.world).ask_host(place, volume, HostRequest::SubmitForJob(worker, request))
     }
 
     /// The applications are far too slow for a backup to yield to them.

@@ -2,16 +2,16 @@
 
 use super::Outcome;
 use super::bucket::Bucket;
-use super::checkers::{Checkers, Rule};
+use super::checkers::{Checkers, Rule, Violation};
 use super::link::Routes;
 use super::plan::{self, Plan};
 use super::process::{Disks, Process, Tasks};
 use crate::Simulation;
 use crate::scenario::{Region, Scenario};
-use crate::schedule::MILLISECOND;
+use crate::schedule::{MICROSECOND, MILLISECOND};
 use crate::timeline::{Recording, Timeline};
 use futures_util::future::BoxFuture;
-use isthmus_catalog::{Catalog, ProtectionRecord};
+use isthmus_catalog::{Catalog, JobId, ProtectionRecord};
 use isthmus_simulated_disk::Random;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -39,6 +39,10 @@ pub struct World {
     pub bucket: Bucket,
     pub checkers: Checkers,
     pub handle: Handle,
+    /// The true times until which each cluster's workers have their writes repeated.
+    pub repeats_writes_until: [u64; 2],
+    /// By cluster and job: wakes an operator at the worker's first write.
+    pub awaited_writes: BTreeMap<(usize, JobId), oneshot::Sender<()>>,
     pub is_over: bool,
     /// Those of the operator, the applications and the checkers.
     tasks: Tasks,
@@ -113,9 +117,11 @@ impl World {
             processes: BTreeMap::new(),
             disks: Disks::new(),
             routes: Routes::default(),
-            bucket: Bucket::new(random.next_u64(), plan.bytes_per_second),
+            bucket: Bucket::new(random.next_u64(), plan.setup.bytes_per_second),
             checkers: Checkers::default(),
             handle: Handle::default(),
+            repeats_writes_until: [0; 2],
+            awaited_writes: BTreeMap::new(),
             is_over: false,
             tasks: Tasks::new(random.next_u64(), 0, crate::clock::wall_ms(0)),
             timeline: Timeline::new(recording),
@@ -130,8 +136,10 @@ impl World {
         self.tasks.spawn(task(self.handle.clone()));
     }
 
-    pub fn run(mut self) -> Outcome {
-        while !self.is_over {
+    pub fn run(mut self, ends_at: Option<Rule>) -> Outcome {
+        while !self.is_over
+            && ends_at.is_none_or(|it| !self.checkers.findings.broken.contains_key(&it))
+        {
             self.run_tasks();
             let events = self.ends.iter().map(End::next_event_at);
             let timers = self.processes.values().map(Process::next_timer);
@@ -176,6 +184,7 @@ impl World {
         self.processes.retain(|place, _| place.0 != end);
         self.ends[end] = End::new(scenario, installation, self.now, self.of_clusters);
         self.checkers.expectations.forget_all(end);
+        self.checkers.keeping = Default::default();
     }
 
     /// A cluster's newest catalog.
@@ -213,8 +222,13 @@ impl World {
     }
 
     pub fn violate(&mut self, rule: Rule, what: String) {
-        self.note("BROKEN", || format!("{rule:?}: {what}"));
-        self.checkers.findings.broken.entry(rule).or_insert(what);
+        self.note("BROKEN", || format!("{rule}: {what}"));
+        let at_us = self.now / MICROSECOND;
+        self.checkers
+            .findings
+            .broken
+            .entry(rule)
+            .or_insert(Violation { at_us, what });
     }
 
     /// Runs tasks and their actions until all of them wait.

@@ -47,8 +47,6 @@ pub fn add(scenario: &mut Scenario, random: &mut Random) {
     add_kvdb_restores(scenario, random);
     add_groups_and_holds(scenario, random);
     interrupt_a_restore(scenario, random);
-    add_intakes(scenario);
-    add_backups(scenario);
     scenario.wishes.retain(|planned| planned.at_us < end);
     scenario.wishes.sort_by_key(|planned| planned.at_us);
 }
@@ -207,40 +205,4 @@ fn interrupt_a_restore(scenario: &mut Scenario, random: &mut Random) {
         Wish::DeactivateAcceptingLoss { domain },
     );
     wish(scenario, at + 8 * SECOND, Wish::Activate { domain });
-}
-
-/// In some seeds, restores come from a backup. They keep their cancellations and faults.
-fn add_intakes(scenario: &mut Scenario) {
-    // Numbers of its own, so that the other seeds stay as they are.
-    let mut random = Random::new(scenario.seed ^ 0x69_6e74_616b);
-    if !random.chance(1, 3) {
-        return;
-    }
-    for PlannedWish { wish, .. } in &mut scenario.wishes {
-        if let Wish::RestoreVolume { volume, age } | Wish::RestoreGroup { volume, age } = *wish
-            && random.chance(3, 4)
-        {
-            *wish = Wish::ReceiveVolume { volume, age };
-        }
-    }
-}
-
-/// In some seeds, volumes are backed up again and again, often just before a fault.
-fn add_backups(scenario: &mut Scenario) {
-    // Numbers of its own, so that the other seeds stay as they are.
-    let random = &mut Random::new(scenario.seed ^ 0x6261_636b_7570);
-    if !random.chance(1, 3) {
-        return;
-    }
-    for _ in 0..4 + random.below(8) {
-        let others = (1..scenario.volumes.len()).filter(|_| random.chance(1, 2));
-        let (volumes, at) = (VolumeSet::of(others.chain([0])), any_time(scenario, random));
-        wish(scenario, at, Wish::BackUp { volumes });
-        let soon = at + random.below(600 * MS);
-        match random.below(8) {
-            0 => wish(scenario, soon, Wish::CancelBackup),
-            1 => wish(scenario, soon, Wish::DropBases { volumes }),
-            _ => {}
-        }
-    }
 }

@@ -5,6 +5,7 @@ use super::{
     ClientPlan, PlannedFault, PlannedOperation, PlannedWish, Scenario, Visit, VolumePlan, World,
 };
 use crate::group::{MEMBERS, MEMBERS_MAX};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// Lines of a transcript at most.
@@ -67,12 +68,7 @@ impl Scenario {
                 lines.extend(visit.operations.iter().copied().map(Line::Do));
             }
         }
-        let mut text = String::new();
-        for line in lines {
-            text.push_str(&serde_json::to_string(&line).expect("plain data has a text"));
-            text.push('\n');
-        }
-        text
+        write_lines(&lines)
     }
 
     /// The scenario that a text describes.
@@ -82,20 +78,14 @@ impl Scenario {
     pub fn parse(text: &str) -> Result<Scenario, TextError> {
         let (mut seed, mut world) = (None, None);
         let mut scenario = Parts::default();
-        for (text, line) in text.lines().zip(1..) {
-            if text.trim().is_empty() || text.starts_with('#') {
-                continue;
-            }
-            let wrong = |what: String| TextError { line, what };
-            if line > LINES_MAX {
-                return Err(wrong(format!("a transcript has at most {LINES_MAX} lines")));
-            }
-            match serde_json::from_str(text).map_err(|error| wrong(error.to_string()))? {
+        read_lines(text, |line| {
+            match line {
                 Line::Seed(value) => seed = Some(value),
                 Line::World(value) => world = Some(value),
-                other => scenario.take(other).map_err(wrong)?,
+                other => scenario.take(other)?,
             }
-        }
+            Ok(())
+        })?;
         let missing = |what: &str| TextError {
             line: text.lines().count(),
             what: format!("the transcript ends without a `{what}` line"),
@@ -121,15 +111,7 @@ impl Scenario {
         if !self.volumes.is_sorted_by_key(|plan| plan.is_clone) {
             return Err("clones come after all other volumes".to_owned());
         }
-        if ![MEMBERS, MEMBERS_MAX].contains(&self.world.drift_millionths.len()) {
-            return Err(format!(
-                "`drift_millionths` has a number for each node: {MEMBERS} or {MEMBERS_MAX}"
-            ));
-        }
-        self.world
-            .shape()
-            .check()
-            .map_err(|error| error.to_string())?;
+        self.world.check()?;
         for client in &self.clients {
             let Some(volume) = self.volumes.get(client.volume) else {
                 return Err(format!("a client names volume {}", client.volume));
@@ -153,6 +135,42 @@ impl Scenario {
         }
         Ok(())
     }
+}
+
+impl World {
+    pub(crate) fn check(&self) -> Result<(), String> {
+        if ![MEMBERS, MEMBERS_MAX].contains(&self.drift_millionths.len()) {
+            return Err(format!(
+                "`drift_millionths` has a number for each node: {MEMBERS} or {MEMBERS_MAX}"
+            ));
+        }
+        self.shape().check().map_err(|error| error.to_string())
+    }
+}
+
+/// One JSON object a line.
+pub(crate) fn write_lines<L: Serialize>(lines: &[L]) -> String {
+    let text = |line| serde_json::to_string(line).expect("plain data has a text") + "\n";
+    lines.iter().map(text).collect()
+}
+
+/// Passes each line to `take`, except for comments.
+pub(crate) fn read_lines<L: DeserializeOwned>(
+    text: &str,
+    mut take: impl FnMut(L) -> Result<(), String>,
+) -> Result<(), TextError> {
+    for (text, line) in text.lines().zip(1..) {
+        if text.trim().is_empty() || text.starts_with('#') {
+            continue;
+        }
+        let wrong = |what: String| TextError { line, what };
+        if line > LINES_MAX {
+            return Err(wrong(format!("a transcript has at most {LINES_MAX} lines")));
+        }
+        take(serde_json::from_str(text).map_err(|error| wrong(error.to_string()))?)
+            .map_err(wrong)?;
+    }
+    Ok(())
 }
 
 #[derive(Default)]

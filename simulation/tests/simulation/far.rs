@@ -1,7 +1,6 @@
-//! Far copies (decision 74): a model of the role changes, seeds of two clusters, and the format that peers exchange.
+//! Far copies (decision 74): a model of the role changes, and the format that peers exchange.
 
 mod format;
-mod pair;
 mod roles;
 
 use crate::length::short_or_long;
@@ -60,37 +59,8 @@ fn after_failovers_in_any_order_an_operator_can_choose_either_end() {
     }
 }
 
-/// `ISTHMUS_FAR_SEED` runs one seed alone.
-#[test]
-fn two_clusters_keep_their_rules_under_faults() {
-    let chosen = std::env::var("ISTHMUS_FAR_SEED")
-        .ok()
-        .map(|it| it.parse::<u64>().unwrap());
-    let (mut reached, mut broken) = (BTreeSet::new(), Vec::new());
-    for seed in chosen.map_or(0..short_or_long(100, 2000), |it| it..it + 1) {
-        let outcome = pair::run(seed, chosen.is_some());
-        reached.extend(outcome.reached);
-        broken.extend(outcome.violation.map(|it| format!("seed {seed}: {it:?}")));
-    }
-    assert!(
-        broken.is_empty(),
-        "to see a seed's commands, set ISTHMUS_FAR_SEED:\n{}",
-        broken.join("\n")
-    );
-    let missed = Vec::from_iter(
-        pair::Situation::ALL
-            .iter()
-            .filter(|it| !reached.contains(it)),
-    );
-    assert!(
-        chosen.is_some() || missed.is_empty(),
-        "no seed has reached {missed:?}"
-    );
-}
-
 #[cfg(feature = "mutations")]
 mod mutations {
-    use super::pair::{self, Rule};
     use super::roles::{self, Harm};
     use isthmus_mutation::Mutation;
 
@@ -111,26 +81,6 @@ mod mutations {
                 harm.as_ref().map(|it| it.0),
                 Some(expected),
                 "{mutation:?}: {harm:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn the_seeds_find_each_mistake() {
-        for mutation in Mutation::FAR {
-            let expected = match mutation {
-                Mutation::HandOverEarly | Mutation::TakeRoleEarly => Rule::Relocation,
-                Mutation::IgnoreFarFailover | Mutation::TrustForcedRole => Rule::OneWriter,
-                Mutation::PruneCommonPoint => Rule::CommonPoint,
-                Mutation::IgnoreFarRetention => Rule::Retention,
-                Mutation::ReceiveOlderPoint => Rule::NewestPoint,
-                _ => panic!("say which rule {mutation:?} breaks"),
-            };
-            Mutation::turn_on(Some(mutation));
-            let mut violations = (0..500).filter_map(|seed| pair::run(seed, false).violation);
-            assert!(
-                violations.any(|it| it.0 == expected),
-                "no seed finds {mutation:?}"
             );
         }
     }

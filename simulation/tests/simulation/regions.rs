@@ -1,98 +1,86 @@
-//! Seeds of two clusters with the real workers.
+//! Transcripts and seeds of two clusters with the real workers.
 
-use crate::length::short_or_long;
+use crate::transcripts::transcripts_in;
+use clap::ValueEnum;
 use simulation::regions::plan::Plan;
 use simulation::regions::{self, Outcome, Rule, Sight};
 use simulation::timeline::Recording;
-use std::collections::BTreeSet;
 
-/// Faults that the product still has, each with a seed that finds it. When one is fixed, its seed moves to [`FINE`].
-/// If a change only shifts the timing, `simulation regions` lists other seeds.
-const KNOWN: [(u64, Rule, &str); 12] = [
-    (
-        20,
-        Rule::Irreplaceable,
-        "a failover deletes the received points",
-    ),
-    (
-        7,
-        Rule::Identity,
-        "a reinstalled source overwrites the copies",
-    ),
-    (5, Rule::TwoSources, "both ends serve, and neither says so"),
-    (
-        3,
-        Rule::Absence,
-        "a backup is lost because its files were absent for a while",
-    ),
-    (
-        39,
-        Rule::Identity,
-        "a new volume with an old name overwrites the old one's copy",
-    ),
-    (62, Rule::Irreplaceable, "a take-over deletes backups"),
-    (
-        47,
-        Rule::RelocationEnds,
-        "a relocation that the receiver refuses leaves no end serving",
-    ),
-    (52, Rule::RelocationPolicy, "a copy keeps an old policy"),
-    (
-        1,
-        Rule::Rpo,
-        "the RPO is zero if the source's clock is ahead",
-    ),
-    (
-        12,
-        Rule::BackupAge,
-        "the backup of a stale copy counts as fresh",
-    ),
-    (134, Rule::Index, "a lost index counts as lost data"),
-    (
-        2,
-        Rule::Retry,
-        "a restore fails when the store's keys are replaced",
-    ),
-];
+const KNOWN_FAULT: &str = "# known fault: ";
 
-/// Seeds that break no rule. Together they make every kind of comparison.
-const FINE: [u64; 2] = [23, 9];
+/// The name and the text of each.
+fn transcripts() -> impl Iterator<Item = (String, String)> {
+    transcripts_in("scenarios/regions").into_iter().map(|path| {
+        (
+            path.display().to_string(),
+            std::fs::read_to_string(path).unwrap(),
+        )
+    })
+}
 
-fn run(seed: u64) -> Outcome {
-    regions::run(Plan::drawn(seed), Recording::Off, Recording::Off)
+fn marked<'a>(text: &'a str, mark: &'a str) -> impl Iterator<Item = &'a str> {
+    text.lines().filter_map(move |it| it.strip_prefix(mark))
+}
+
+fn run(plan: Plan, ends_at: Option<Rule>) -> Outcome {
+    regions::run(plan, ends_at, Recording::Off, Recording::Off)
+}
+
+fn breaks(text: &str, rule: &str) -> bool {
+    let rule = Rule::from_str(rule, false).unwrap();
+    run(Plan::parse(text).unwrap(), Some(rule))
+        .findings
+        .broken
+        .contains_key(&rule)
 }
 
 #[test]
-fn seeds_compare_every_kind_of_copy_and_break_no_rule() {
-    let mut sights = BTreeSet::new();
-    for seed in FINE {
-        let findings = run(seed).findings;
-        assert!(findings.broken.is_empty(), "seed {seed}: {findings:?}");
-        sights.extend(findings.sights.into_keys());
+fn a_transcript_without_a_known_fault_breaks_no_rule() {
+    for (name, text) in transcripts().filter(|it| !it.1.contains(KNOWN_FAULT)) {
+        let findings = run(Plan::parse(&text).unwrap(), None).findings;
+        assert!(
+            findings.broken.is_empty() && findings.sights.contains_key(&Sight::End),
+            "{name}: {findings:?}"
+        );
     }
-    let all = [
-        Sight::Point,
-        Sight::Backup,
-        Sight::Restore,
-        Sight::Failover,
-        Sight::Relocation,
-        Sight::KeepRule,
-    ];
-    assert_eq!(sights, BTreeSet::from(all));
+}
+
+#[test]
+fn each_known_fault_breaks_its_rule() {
+    for (name, text) in transcripts() {
+        for rule in marked(&text, KNOWN_FAULT) {
+            assert!(
+                breaks(&text, rule),
+                "{name} keeps {rule}: if the fault is fixed, delete the line that names it"
+            );
+        }
+    }
+}
+
+#[cfg(feature = "mutations")]
+#[test]
+fn each_deliberate_mistake_breaks_its_rule() {
+    use isthmus_mutation::Mutation;
+
+    let mut missing = std::collections::BTreeSet::from(Mutation::REGIONS);
+    for (name, text) in transcripts() {
+        for line in marked(&text, "# mutation: ") {
+            let (mistake, rule) = line.split_once(" breaks ").unwrap();
+            let mut all = Mutation::REGIONS.into_iter().chain(Mutation::ALL);
+            let mutation = all.find(|it| it.name() == mistake).unwrap();
+            Mutation::turn_on(Some(mutation));
+            assert!(breaks(&text, rule), "{name} keeps {rule} with {mistake}");
+            missing.remove(&mutation);
+        }
+    }
+    assert!(missing.is_empty(), "no transcript shows {missing:?}");
 }
 
 #[test]
 fn the_same_seed_runs_the_same_way_twice() {
-    assert_eq!(run(FINE[0]), run(FINE[0]));
-}
-
-#[test]
-fn seeds_find_the_known_faults() {
-    for (seed, rule, fault) in KNOWN.iter().take(short_or_long(3, KNOWN.len())) {
-        let broken = run(*seed).findings.broken;
-        assert!(
-            broken.contains_key(rule),
-            "seed {seed} does not show that {fault}: {broken:?}"
-        );
-    }
+    let has_both = |it: &Plan| {
+        it.setup.backup_every_seconds.is_some() && it.setup.point_every_seconds.is_some()
+    };
+    let plan = (1..100).map(Plan::drawn).find(has_both).unwrap();
+    assert_eq!(run(plan.clone(), None), run(plan, None));
 }

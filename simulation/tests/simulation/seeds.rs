@@ -259,20 +259,6 @@ fn seeds_with_rebuilds_and_rebalancing_break_no_rule() {
     assert!(totals.rebalanced > 0, "{totals:?}");
 }
 
-#[test]
-fn seeds_with_backups_break_no_rule() {
-    let scenarios: Vec<(String, Scenario)> = (OPERATIONS_FROM..)
-        .map(|seed| (format!("seed {seed}"), Scenario::drawn(seed, Style::Swarm)))
-        .filter(|(_, scenario)| {
-            scenario.has_wish(|it| matches!(it, simulation::scenario::Wish::BackUp { .. }))
-        })
-        .filter(|(_, scenario)| scenario.length() < short_or_long(600, usize::MAX))
-        .take(short_or_long(2, 80))
-        .collect();
-    let totals = run_all(&scenarios);
-    assert!(totals.backed_up > 0 && totals.increments > 0, "{totals:?}");
-}
-
 /// In two processes: what differs between processes (addresses, hash seeds, threads) must not matter.
 #[test]
 fn the_same_seed_gives_the_same_run_to_the_last_byte() {

@@ -5,8 +5,8 @@ use simulation::scenario::Scenario;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-fn transcripts() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+pub fn transcripts_in(folder: &str) -> Vec<PathBuf> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let mut files: Vec<PathBuf> = fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
@@ -18,7 +18,7 @@ fn transcripts() -> Vec<PathBuf> {
 
 #[test]
 fn what_failed_once_breaks_no_rule() {
-    let scenarios: Vec<(String, Scenario)> = transcripts()
+    let scenarios: Vec<(String, Scenario)> = transcripts_in("scenarios")
         .iter()
         .map(|path| {
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
@@ -58,7 +58,7 @@ fn a_rule_broken_on_purpose_is_seen_in_its_transcript() {
 
     let mut missing: BTreeSet<String> = Mutation::ALL.map(Mutation::name).into();
     let mut lost = Vec::new();
-    for path in transcripts() {
+    for path in transcripts_in("scenarios") {
         let text = fs::read_to_string(&path).unwrap();
         for name in text
             .lines()

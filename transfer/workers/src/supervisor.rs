@@ -8,6 +8,7 @@ use crate::seams::Observer;
 use crate::{backups, far};
 use isthmus_catalog::{Catalog, JobId, JobStage};
 use isthmus_engine::NodeId;
+use isthmus_mutation::Mutation;
 use isthmus_runtime::{Task, spawn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,6 +48,9 @@ async fn follow(own: &Arc<Node>, observer: &Arc<dyn Observer>) {
 fn duties(catalog: &Catalog, me: NodeId) -> Vec<Duty> {
     let ours = (catalog.jobs.running()).filter(|(_, it)| it.worker == Some(me));
     let jobs = ours.filter_map(|(id, job)| {
+        if job.fence > 2 && Mutation::AbandonResumedJobs.is_on() {
+            return None;
+        }
         if job.protection().is_some() {
             return (job.stage == JobStage::Writing).then_some(Duty::Receive((id, job.fence)));
         }

@@ -3,9 +3,10 @@
 
 use super::images::Image;
 use super::{Commit, Rule, Sight};
+use crate::checkers::backups::check_holds;
 use crate::regions::content::{decode, difference};
-use crate::regions::operator::backups::{PASSWORD, URL};
-use crate::regions::plan::{Damage, Step};
+use crate::regions::operator::backups::{PASSWORD, REPOSITORY, URL};
+use crate::regions::plan::{Damage, Folder, Step};
 use crate::regions::world::{ENDS, Handle, World};
 use bytes::Bytes;
 use isthmus_catalog::{BackupTask, Catalog, Intake, IntakeSource, JobOutcome, JobRecord};
@@ -34,18 +35,26 @@ struct Taken {
 
 impl World {
     pub(super) fn follow_backups(&mut self, commit: Commit<'_>) {
+        let may_lack =
+            commit.after.lineage.number() > 0 || !self.checkers.deleted_by_hand.is_empty();
+        if let Err(what) = check_holds(commit.after, may_lack) {
+            self.violate(Rule::Holds, format!("{}: {what}", ENDS[commit.end]));
+        }
+        for (id, job) in commit.after.jobs.running() {
+            let known = commit.before.jobs.get(id).and_then(|it| task(it)?.snapshot);
+            if let Some(task) = task(job).filter(|it| it.snapshot != known) {
+                self.begin_backup(commit, task);
+            }
+        }
         for (id, old) in commit.before.jobs.running().filter(|_| !commit.is_forced()) {
             let Some(new) = commit.after.jobs.get(id) else {
                 continue;
             };
             let outcome = new.end.as_ref().map(|it| &it.outcome);
-            if let Some((before, after)) = task(old).zip(task(new)) {
-                if before.snapshot.is_none() {
-                    self.begin_backup(commit, after);
-                }
-                if outcome == Some(&JobOutcome::Succeeded) {
-                    self.record_backup(commit, before, after);
-                }
+            if let Some((before, after)) = task(old).zip(task(new))
+                && outcome == Some(&JobOutcome::Succeeded)
+            {
+                self.record_backup(commit, before, after);
             }
             if let Some((intake, outcome)) = old.intake().zip(outcome) {
                 self.end_restore(commit, intake, outcome);
@@ -81,6 +90,16 @@ impl World {
         };
         let images = self.images_of_task(end, before, task);
         for image in &images {
+            if let Some((newest, base)) = after.backup_base(REPOSITORY, image.volume)
+                && Some(base) == task.snapshot
+                && newest.id != id
+            {
+                let what = format!(
+                    "{}: the snapshot of backup {id:.8} counts as that of {:.8}",
+                    ENDS[end], newest.id
+                );
+                self.violate(Rule::Holds, what);
+            }
             let newest = after
                 .newest_backup(image.volume)
                 .map(|it| it.1)
@@ -128,7 +147,7 @@ impl World {
                     (checkers.expectations).promise(
                         (commit.end, *volume),
                         content,
-                        (Rule::BackupContent, Sight::Restore),
+                        (Rule::RestoreContent, Sight::Restore),
                     );
                 }
             }
@@ -159,7 +178,7 @@ impl World {
                 !bucket.damage.is_empty(),
             )
         };
-        let forgets = self.plan.steps.iter().any(|it| it.2 == Step::Forget);
+        let forgets = self.plan.steps.iter().any(|it| it.step == Step::Forget);
         if is_there && !is_damaged {
             self.violate(
                 Rule::Absence,
@@ -177,7 +196,7 @@ impl World {
                 || taken
                     .images
                     .keys()
-                    .any(|it| kept(it) < self.plan.keep.into())
+                    .any(|it| kept(it) < self.plan.setup.keep.into())
             {
                 self.violate(
                     Rule::Irreplaceable,
@@ -249,7 +268,9 @@ pub async fn audit(world: &Handle) -> BTreeSet<String> {
                 ))
                 .await;
             }
-            Err(error @ Error::Damaged { .. }) if damage == [Damage::Lost("index")].into() => {
+            Err(error @ Error::Damaged { .. })
+                if damage == [Damage::Lost(Folder::Index)].into() =>
+            {
                 (world.violate(Rule::Index, format!("only an index was lost, but {error}"))).await;
             }
             Err(_) => {}

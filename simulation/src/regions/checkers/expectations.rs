@@ -1,18 +1,21 @@
-//! After a relocation, a failover or a restore, applications start on the volume. So its first read must show exactly what was promised:
-//! all acknowledged writes, the chosen point, or the backup.
+//! After a relocation, a failover, a restore or an import, applications start on the volume. So its first reads must show exactly what was
+//! promised: all acknowledged writes, the chosen point, the backup, or the earlier content if the job was undone.
 //!
 //! A loss that the operator accepts afterwards cancels the promise. One that was accepted before does not.
 
 use super::{Commit, Rule, Sight};
 use crate::regions::content::{Content, ZEROES};
 use crate::regions::world::{ENDS, World};
-use isthmus_catalog::{Membership, Role};
+use isthmus_catalog::JobOutcome;
 use isthmus_engine::VolumeId;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+/// A promise is checked by so many reads, because a stale worker's writes may arrive after the first.
+const READS: u8 = 4;
+
 /// A cluster's index, and a volume there.
-type Key = (usize, VolumeId);
+pub type Key = (usize, VolumeId);
 
 #[derive(Default)]
 pub struct Expectations {
@@ -22,11 +25,13 @@ pub struct Expectations {
     versions: BTreeMap<Key, u64>,
 }
 
-struct Expectation {
+#[derive(Clone)]
+pub struct Expectation {
     /// The writes that each block may hold: several if some were not acknowledged.
     blocks: Vec<Vec<u64>>,
-    /// The promise that the next read checks.
+    /// The promise that the next reads check.
     promise: Option<(Rule, Sight)>,
+    reads: u8,
 }
 
 impl Expectations {
@@ -68,6 +73,19 @@ impl Expectations {
         self.set(key, content.map(|it| Expectation::of(it, Some(promise))));
     }
 
+    /// The volume `to` must now hold the writes that `from` has taken.
+    pub(super) fn carry_over(&mut self, from: Key, to: Key, promise: (Rule, Sight)) {
+        let known = self.volumes.get(&from).cloned();
+        self.set(
+            to,
+            known.map(|it| Expectation {
+                promise: Some(promise),
+                reads: 0,
+                ..it
+            }),
+        );
+    }
+
     fn set(&mut self, key: Key, expectation: Option<Expectation>) {
         *self.versions.entry(key).or_default() += 1;
         self.volumes.remove(&key);
@@ -78,99 +96,89 @@ impl Expectations {
 impl Expectation {
     fn of(content: &[u64], promise: Option<(Rule, Sight)>) -> Expectation {
         let blocks = content.iter().map(|it| vec![*it]).collect();
-        Expectation { blocks, promise }
+        Expectation {
+            blocks,
+            promise,
+            reads: 0,
+        }
+    }
+
+    /// Describes the first block that holds none of its allowed writes.
+    pub fn difference(&self, found: &[u64]) -> Option<String> {
+        (0..found.len().max(self.blocks.len())).find_map(|block| {
+            let allowed = self.blocks.get(block).map_or(&[ZEROES][..], Vec::as_slice);
+            let held = found.get(block).copied().unwrap_or(ZEROES);
+            (!allowed.contains(&held))
+                .then(|| format!("block {block} has write {held} instead of {allowed:?}"))
+        })
     }
 }
 
 impl World {
     /// An application has read the volume that [`Expectations::wants_read`] named.
-    pub fn check_first_read(&mut self, key: Key, version: u64, found: Content) {
+    pub fn check_read(&mut self, key: Key, version: u64, found: &[u64]) {
         let expectations = &mut self.checkers.expectations;
-        // A disk that was rolled back loses writes at a time that the catalog does not show.
-        if expectations.versions[&key] != version
-            || self.ends[key.0].cluster.scenario().has_rollbacks()
-        {
+        if expectations.versions[&key] != version {
             return;
         }
-        let before = expectations
+        // A disk that was rolled back loses writes at a time that the catalog does not show.
+        if self.ends[key.0].cluster.scenario().has_rollbacks() {
+            return expectations.set(key, None);
+        }
+        let expected = expectations
             .volumes
-            .insert(key, Expectation::of(&found, None));
-        let Some(Expectation {
-            blocks,
-            promise: Some((rule, sight)),
-        }) = before
-        else {
+            .entry(key)
+            .or_insert_with(|| Expectation::of(found, None));
+        let Some((rule, sight)) = expected.promise else {
             return;
         };
-        self.saw(sight);
-        let allowed = |block: usize| blocks.get(block).map_or(&[ZEROES][..], Vec::as_slice);
-        let held = |block: usize| found.get(block).copied().unwrap_or(ZEROES);
-        if let Some(block) =
-            (0..found.len().max(blocks.len())).find(|it| !allowed(*it).contains(&held(*it)))
-        {
-            let (end, volume, held, allowed) = (ENDS[key.0], key.1, held(block), allowed(block));
-            self.violate(
-                rule,
-                format!("{end}: block {block} of {volume} has write {held} instead of {allowed:?}"),
-            );
+        expected.reads += 1;
+        expected.promise.take_if(|_| expected.reads == READS);
+        if let Some(difference) = expected.difference(found) {
+            expectations.set(key, None);
+            self.violate(rule, format!("{}: {}: {difference}", ENDS[key.0], key.1));
         }
+        self.saw(sight);
     }
 
     pub(super) fn follow_expectations(&mut self, commit: Commit<'_>) {
-        for (id, old) in &commit.before.volumes {
-            let goes_on = commit.after.volumes.get(id).is_some_and(|new| {
-                new.restore.is_none()
-                    && new.loss == old.loss
+        let Commit { end, before, after } = commit;
+        for (&id, old) in &before.volumes {
+            let (key, expectations) = ((end, id), &mut self.checkers.expectations);
+            let new = after.volumes.get(&id).filter(|new| {
+                new.loss == old.loss
                     && !new.in_sync.is_disjoint(&old.in_sync)
+                    && !new.is_half_restored()
+                    && !commit.is_forced()
             });
-            if !goes_on || commit.is_forced() {
-                self.checkers.expectations.set((commit.end, *id), None);
+            let Some(new) = new else {
+                expectations.set(key, None);
+                continue;
+            };
+            // The next restore may begin in the commit that ends the last one.
+            if old
+                .restore
+                .is_none_or(|old| new.restore.is_some_and(|it| it.before == old.before))
+            {
+                continue;
             }
-        }
-        let Some([before, after]) = commit.protections() else {
-            return;
-        };
-        let is_handed_over = (after.heard.as_ref()).is_some_and(|it| {
-            matches!(it.standing.role, Role::HandedOver { .. })
-                && it.standing.direction == after.standing.direction
-        });
-        if (before.standing.role, after.standing.role) == (Role::Receiver, Role::Source)
-            && is_handed_over
-        {
-            after
-                .volumes(Membership::Current)
-                .for_each(|it| self.expect_relocated(commit, it));
-        }
-    }
-
-    fn expect_relocated(&mut self, Commit { end, after, .. }: Commit<'_>, volume: VolumeId) {
-        let (copy, theirs) = (&after.volumes[&volume], self.catalog(1 - end).clone());
-        let Some((id, original)) = theirs
-            .volumes
-            .named(&copy.name)
-            .filter(|it| it.1.is_standby)
-        else {
-            return;
-        };
-        let expectations = &mut self.checkers.expectations;
-        let expectation = expectations
-            .volumes
-            .get(&(1 - end, id))
-            .map(|it| Expectation {
-                blocks: it.blocks.clone(),
-                promise: Some((Rule::RelocationContent, Sight::Relocation)),
-            });
-        expectations.set((end, volume), expectation);
-        let policies = [copy, original].map(|it| it.policy.on_peer_loss);
-        if policies[0] != policies[1] {
-            let (name, [found, wanted]) = (&copy.name, policies);
-            self.violate(
-                Rule::RelocationPolicy,
-                format!(
-                    "{}: {name} has the policy {found:?} instead of {wanted:?}",
-                    ENDS[end]
-                ),
-            );
+            let job = before
+                .jobs
+                .restore_of(id)
+                .and_then(|it| after.jobs.get(it.0));
+            match job.and_then(|it| it.end.as_ref()).map(|it| &it.outcome) {
+                Some(JobOutcome::Failed(_) | JobOutcome::Cancelled) => {
+                    expectations.carry_over(key, key, (Rule::UndoContent, Sight::Undo));
+                }
+                outcome => {
+                    let replaced = expectations.volumes.remove(&key);
+                    expectations.set(key, None);
+                    if let Some(replaced) = replaced.filter(|_| old.is_standby && outcome.is_some())
+                    {
+                        self.check_own_writes(after, key, replaced);
+                    }
+                }
+            }
         }
     }
 }

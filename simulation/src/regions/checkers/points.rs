@@ -1,11 +1,11 @@
-//! Once the source is lost, the received points are all that is left. So each must equal what was cut, must not go into the copy of another
-//! volume (I21), and must stay until newer ones replace it (I22).
+//! Once the source is lost, the received points are all that is left. So each must equal what was cut, and must not go into the copy of
+//! another volume (I21).
 
 use super::images::{self, Image};
 use super::{Commit, Rule, Sight};
 use crate::regions::content::difference;
 use crate::regions::world::{ENDS, World};
-use isthmus_catalog::{PointId, PointRecord, ProtectionRecord, Role};
+use isthmus_catalog::{PointId, PointRecord, Role};
 use isthmus_engine::VolumeId;
 use std::collections::BTreeMap;
 
@@ -16,6 +16,8 @@ type Volume = (usize, VolumeId);
 pub struct Points {
     /// The images that were cut, by point and by their volume's id at that end.
     cut: BTreeMap<(PointId, VolumeId), Image>,
+    /// Those of them that the other end has received.
+    pub arrived: Vec<Image>,
     /// For each copy, the volume that its data was first written to.
     originals: BTreeMap<Volume, Volume>,
 }
@@ -71,7 +73,6 @@ impl World {
                 );
             }
         }
-        self.check_deletions(commit, [before, after]);
     }
 
     /// The image that a volume's part of a point was copied from.
@@ -85,6 +86,7 @@ impl World {
             return;
         };
         let points = &mut self.checkers.points;
+        points.arrived.push(cut);
         let has_own = (points.cut.values())
             .any(|it| (it.installation, it.volume) == (copy.installation, copy.volume));
         let (original, own) = (points.original(cut), points.original(copy));
@@ -115,40 +117,5 @@ impl World {
             });
             compared.await;
         });
-    }
-
-    fn check_deletions(&mut self, commit: Commit<'_>, [before, after]: [&ProtectionRecord; 2]) {
-        let received = commit
-            .before
-            .points(before)
-            .filter(|it| it.received_ms.is_some());
-        for point in received.filter(|it| commit.after.point(after, it.id).is_none()) {
-            let snapshot = &commit.before.snapshots[&point.snapshot];
-            let is_kept =
-                (commit.after.snapshots.get(&point.snapshot)).is_some_and(|it| !it.is_deleted);
-            // A point goes with the last of its volumes.
-            let has_volumes = (snapshot.members.keys())
-                .any(|it| commit.after.volumes.contains_key(it) && !commit.after.is_deleted(*it));
-            let is_by_hand = self
-                .checkers
-                .deleted_by_hand
-                .contains(&(commit.end, snapshot.name.clone()))
-                || self.ends[commit.end]
-                    .cluster
-                    .was_deleted_by_hand(&snapshot.name);
-            if is_kept || !has_volumes || is_by_hand {
-                continue;
-            }
-            self.saw(Sight::KeepRule);
-            let newer = commit
-                .after
-                .points(after)
-                .filter(|it| it.snapshot > point.snapshot)
-                .count();
-            if newer < self.plan.keep.into() {
-                let (end, number, keep) = (ENDS[commit.end], point.id.number, self.plan.keep);
-                self.violate(Rule::Irreplaceable, format!("{end}: the received point {number} is deleted with {newer} newer ones, and {keep} are to be kept"));
-            }
-        }
     }
 }

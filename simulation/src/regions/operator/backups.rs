@@ -1,6 +1,6 @@
 //! The operator's commands about the repository and its backups.
 
-use super::{Operator, VOLUMES, insist};
+use super::{COMMIT_WITHIN, Operator, VOLUMES, insist};
 use crate::regions::plan::Step;
 use isthmus_advice::backups::restore;
 use isthmus_advice::schedules::plan;
@@ -10,11 +10,14 @@ use isthmus_api::{
 };
 use isthmus_catalog::{
     Answer, Command, JobCommand, JobId, RepositoryCommand, RepositoryTask, ScheduleCommand,
+    SnapshotCommand,
 };
 use isthmus_engine::{NodeId, VolumeId};
+use isthmus_runtime::timeout;
 use isthmusd_workers::repositories::calls;
 use isthmusd_workers::repositories::messages::{RepositoryCall, RepositoryReply};
 use std::collections::BTreeSet;
+use tokio::sync::oneshot;
 
 pub const URL: &str = "s3://bucket/backups";
 pub const PASSWORD: &str = "password";
@@ -88,7 +91,9 @@ impl Operator {
     pub(super) async fn take_for_backups(&self, step: Step) -> Option<()> {
         let task = match step {
             Step::RotateKeys => return self.rotate_keys().await,
-            Step::Restore { in_place } => return self.restore(in_place).await,
+            Step::Restore { in_place } => return self.restore(in_place).await.map(drop),
+            Step::RestoreAndCancel => return self.restore_and_cancel().await,
+            Step::BackUpSnapshot => return self.back_up_snapshot().await,
             Step::BackUp => {
                 let volumes = [self.any_volume().await?, self.any_volume().await?];
                 return self.back_up(volumes.into()).await.map(drop);
@@ -113,7 +118,7 @@ impl Operator {
     pub(super) async fn create_schedule(&self, every_seconds: u64) -> Option<()> {
         let (catalog, last) = (
             self.world.catalog(self.end).await,
-            self.world.with(|it| it.plan.keep).await,
+            self.world.with(|it| it.plan.setup.keep).await,
         );
         let volumes = VOLUMES
             .iter()
@@ -129,10 +134,8 @@ impl Operator {
             },
             ..api::SchedulePlan::default()
         };
-        let plan = match plan::checked(wanted, &catalog, self.wall_ms().await) {
-            Ok(plan) => Box::new(plan),
-            Err(rejection) => return self.refused(rejection.error.to_string()).await,
-        };
+        let planned = plan::checked(wanted, &catalog, self.wall_ms().await);
+        let plan = Box::new(self.unless_refused(planned).await?);
         let create = ScheduleCommand::Create {
             name: SCHEDULE.to_owned(),
             plan,
@@ -160,7 +163,36 @@ impl Operator {
         Some(())
     }
 
-    async fn restore(&self, in_place: bool) -> Option<()> {
+    async fn back_up_snapshot(&self) -> Option<()> {
+        let catalog = self.world.catalog(self.end).await;
+        let snapshot = self
+            .world
+            .pick(Vec::from_iter(catalog.snapshots.keys().copied()))
+            .await?;
+        let tag = "keep".to_owned();
+        self.commit(Command::Snapshot(SnapshotCommand::Hold { snapshot, tag }))
+            .await?;
+        let command = RepositoryCommand::BackUpSnapshot {
+            name: REPOSITORY.to_owned(),
+            snapshot: catalog.snapshot_name(snapshot),
+            bytes_per_second_max: None,
+        };
+        self.begin(command).await.map(drop)
+    }
+
+    async fn restore_and_cancel(&self) -> Option<()> {
+        let (end, job) = (self.end, self.restore(true).await?);
+        let (sender, written) = oneshot::channel();
+        self.world
+            .with(move |it| drop(it.awaited_writes.insert((end, job), sender)))
+            .await;
+        timeout(COMMIT_WITHIN, written).await.ok()?.ok()?;
+        self.commit(Command::Job(JobCommand::Cancel { job }))
+            .await
+            .map(drop)
+    }
+
+    async fn restore(&self, in_place: bool) -> Option<JobId> {
         let list = self.list().await?;
         let backup = self.world.pick(list.items.clone()).await?;
         let suffix = self.random().await % 1000;
@@ -184,15 +216,22 @@ impl Operator {
             ..RestoreBackup::default()
         };
         let (catalog, now_ms) = (self.world.catalog(self.end).await, self.wall_ms().await);
-        match restore::plan(&catalog, &list, &wanted, now_ms) {
-            Ok((plan, _)) => self
-                .commit(Command::Job(JobCommand::Receive {
-                    plan: Box::new(plan),
-                }))
+        let planned = restore::plan(&catalog, &list, &wanted, now_ms);
+        let plan = Box::new(self.unless_refused(planned).await?.0);
+        let Answer::Volume(volume) = self
+            .commit(Command::Job(JobCommand::Receive { plan }))
+            .await?
+        else {
+            return None;
+        };
+        Some(
+            self.world
+                .catalog(self.end)
                 .await
-                .map(drop),
-            Err(rejection) => self.refused(rejection.error.to_string()).await,
-        }
+                .jobs
+                .restore_of(volume)?
+                .0,
+        )
     }
 
     async fn list(&self) -> Option<BackupList> {

@@ -1,5 +1,6 @@
 //! The operator's commands about the peer and the protection.
 
+use super::volumes::SELECTOR;
 use super::{Operator, VOLUMES};
 use crate::regions::link::{AUTHORITY, address, fingerprint};
 use crate::regions::plan::Step;
@@ -13,6 +14,14 @@ use isthmusd_workers::far::calls::seal;
 
 impl Operator {
     pub async fn command(&self, command: ProtectionCommand) -> Option<()> {
+        if matches!(
+            command,
+            ProtectionCommand::FailOver { .. } | ProtectionCommand::Confirm
+        ) {
+            self.world
+                .with(|it| it.checkers.may_both_serve = true)
+                .await;
+        }
         let command = FarCommand::Protection(PROTECTION.to_owned(), command);
         self.commit(Command::Far(Box::new(command))).await.map(drop)
     }
@@ -29,7 +38,7 @@ impl Operator {
         .await
     }
 
-    pub(super) async fn take_for_far_copies(&self, step: Step) -> Option<()> {
+    pub async fn take_for_far_copies(&self, step: Step) -> Option<()> {
         let (end, catalog) = (self.end, self.world.catalog(self.end).await);
         let (turn, now_ms) = (self.random().await, self.wall_ms().await);
         let points = Vec::from_iter(
@@ -38,7 +47,10 @@ impl Operator {
                 .into_iter()
                 .flat_map(|it| catalog.points(it)),
         );
-        let request = RelocationRequest { turn, force: false };
+        let request = RelocationRequest {
+            turn,
+            force: turn % 4 != 0,
+        };
         let command = match step {
             Step::Protect => return self.protect().await,
             Step::Limit { bytes_per_second } => return self.limit(bytes_per_second).await,
@@ -53,6 +65,15 @@ impl Operator {
                     .await)
                     .map(drop);
             }
+            Step::Unpair { for_us } => {
+                self.peer_command(PeerCommand::Delete).await?;
+                self.sleep_during_faults(for_us).await;
+                return self.pair().await;
+            }
+            Step::ChangeProtection { keep, by_label } => ProtectionCommand::Change {
+                plan: self.protection_plan(keep, by_label).await?,
+                chooses_volumes: true,
+            },
             Step::Sync => ProtectionCommand::Sync,
             Step::Relocate => ProtectionCommand::Relocate(request),
             Step::Demote => ProtectionCommand::Demote(request),
@@ -68,42 +89,37 @@ impl Operator {
                     .await
                     .filter(|_| to_older)
                     .map(|it| it.id.number);
-                let point = match roles::failover(&catalog, PROTECTION, number, now_ms) {
-                    Ok(change) => change.point.map(|it| it.number),
-                    Err(rejection) => return self.refused(rejection.error.to_string()).await,
-                };
+                let planned = roles::failover(&catalog, PROTECTION, number, now_ms);
+                let point = self
+                    .unless_refused(planned)
+                    .await?
+                    .point
+                    .map(|it| it.number);
                 ProtectionCommand::FailOver { point, turn }
             }
-            Step::Reverse => match roles::reverse(&catalog, PROTECTION, now_ms) {
-                Ok(_) => ProtectionCommand::Reverse,
-                Err(rejection) => return self.refused(rejection.error.to_string()).await,
-            },
+            Step::Reverse => {
+                self.unless_refused(roles::reverse(&catalog, PROTECTION, now_ms))
+                    .await?;
+                ProtectionCommand::Reverse
+            }
             _ => unreachable!("{step:?} is not about far copies"),
         };
         self.command(command).await
     }
 
     /// Gives both ends new tokens for each other.
-    pub(super) async fn pair(&self) -> Option<()> {
+    pub async fn pair(&self) -> Option<()> {
         let tokens = [self.random().await, self.random().await].map(|it| format!("{it:016x}"));
         self.other().accept(tokens[0].clone(), &tokens[1]).await?;
         self.accept(tokens[1].clone(), &tokens[0]).await
     }
 
     pub(super) async fn protect(&self) -> Option<()> {
-        let (every, keep) = self
-            .world
-            .with(|it| (it.plan.point_every_seconds, it.plan.keep))
-            .await;
-        let catalog = self.world.catalog(self.end).await;
-        let plan = ProtectionPlan {
-            pace: Pace::Every { seconds: every? },
-            time_zone: "UTC".to_owned(),
-            subjects: Subjects::Named(VOLUMES.map(str::to_owned).into()),
-            keep,
-            keep_remote: keep,
-            rpo_ms_max: None,
-        };
+        let keep = self.world.with(|it| it.plan.setup.keep).await;
+        let (catalog, plan) = (
+            self.world.catalog(self.end).await,
+            self.protection_plan(keep, false).await?,
+        );
         // The names without a volume yet join later.
         let (volumes, _) = isthmus_control::far::group(&catalog, PROTECTION, &plan.subjects);
         let (id, peer) = (self.random().await, ENDS[1 - self.end].to_owned());
@@ -114,6 +130,24 @@ impl Operator {
             volumes,
         })
         .await
+    }
+
+    async fn protection_plan(&self, keep: u16, by_label: bool) -> Option<ProtectionPlan> {
+        let seconds = self
+            .world
+            .with(|it| it.plan.setup.point_every_seconds)
+            .await?;
+        Some(ProtectionPlan {
+            pace: Pace::Every { seconds },
+            time_zone: "UTC".to_owned(),
+            subjects: match by_label {
+                true => Subjects::Selected(SELECTOR.to_owned()),
+                false => Subjects::Named(VOLUMES.map(str::to_owned).into()),
+            },
+            keep,
+            keep_remote: keep,
+            rpo_ms_max: None,
+        })
     }
 
     async fn accept(&self, presents: String, admits: &str) -> Option<()> {
@@ -152,8 +186,12 @@ impl Operator {
             token,
             admits: fingerprint(admits),
         };
-        self.peer_command(PeerCommand::Pair(pairing, plan::rights(None, Some(0))))
-            .await
+        let retention = self.world.with(|it| it.plan.setup.retention_seconds).await;
+        self.peer_command(PeerCommand::Pair(
+            pairing,
+            plan::rights(None, Some(retention)),
+        ))
+        .await
     }
 
     async fn peer_command(&self, command: PeerCommand) -> Option<()> {

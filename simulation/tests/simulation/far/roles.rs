@@ -1,10 +1,10 @@
 //! The role changes of one protection, explored exhaustively within bounds.
 //!
 //! [`isthmus_catalog::Standing::after_hearing`] and [`isthmus_catalog::Direction`] are the real ones. The operators' commands are written
-//! anew here; `pair` runs the real ones, but only in the orders that its seeds give.
+//! anew here; `simulation::regions` runs the real ones, but only in the orders that its seeds give.
 //!
 //! Each step is one commit, and any step can stay out for ever, so partitions and lost messages need no steps of their own. A crash keeps
-//! the catalog, and fails the running transfer or restore. Forced generations and deleted points are left to `pair`.
+//! the catalog, and fails the running transfer or restore. Forced generations and deleted points are left to `simulation::regions`.
 //!
 //! Reading order: `state`, `step`, `properties`.
 

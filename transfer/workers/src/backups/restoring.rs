@@ -5,6 +5,7 @@ use crate::transfers::reading::ImageReader;
 use crate::transfers::writing::VolumeWriter;
 use isthmus_catalog::{Catalog, IntakeSource, JobStage};
 use isthmus_engine::VolumeId;
+use isthmus_mutation::Mutation;
 use isthmus_repository::{Error, RestoreRequest, ranges_in_words};
 use std::sync::Arc;
 
@@ -35,7 +36,7 @@ pub async fn run(attempt: &Attempt) -> Result<String, Error> {
     // The damage of all volumes is reported at the end, so a damaged one is not recorded as done before that.
     let mut damaged = Vec::new();
     for (&volume, part) in intake.volumes.iter().filter(|(_, it)| !it.is_done) {
-        let present = match part.is_new {
+        let present = match part.is_new || Mutation::RestoreAssumesEmpty.is_on() {
             true => None,
             false => Some(
                 before(attempt, &catalog, volume)

@@ -4,6 +4,7 @@ use super::attempt::Attempt;
 use crate::repositories::writers::is_client_set;
 use isthmus_api::size;
 use isthmus_catalog::{BackupPoint, TaskResult};
+use isthmus_mutation::Mutation;
 use isthmus_repository::{Backup, CheckReport, Error, ranges_in_words};
 use std::collections::BTreeSet;
 
@@ -43,7 +44,7 @@ pub async fn check(attempt: &Attempt, read_per_mille: u16) -> Result<TaskResult,
         size::format(report.read_bytes)
     );
     Ok(TaskResult {
-        failure: damage(&report),
+        failure: damage(&report).filter(|_| !Mutation::HideDamage.is_on()),
         ..result(attempt, summary).await?
     })
 }

@@ -6,6 +6,7 @@ use crate::node::Node;
 use crate::seams::Counts;
 use bytes::Bytes;
 use isthmus_engine::VolumeId;
+use isthmus_mutation::Mutation;
 use isthmus_runtime::{Instant, sleep};
 use isthmus_transfer::{Changes, Image, VolumeError};
 use std::collections::BTreeMap;
@@ -59,6 +60,12 @@ impl<I: Image> Image for YieldingImage<I> {
     }
 
     async fn changes(&self, base: Option<u64>, offset: u64) -> Result<Changes, VolumeError> {
+        if base.is_some() && Mutation::BackupMissesChanges.is_on() {
+            return Ok(Changes {
+                ranges: Vec::new(),
+                next: None,
+            });
+        }
         self.image.changes(base, offset).await
     }
 

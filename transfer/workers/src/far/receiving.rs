@@ -22,6 +22,7 @@ use isthmus_catalog::{
     ProtectionCommand,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_mutation::Mutation;
 use isthmus_runtime::{Task, sleep, spawn};
 use isthmus_transfer::digests::{differing, digests};
 use isthmus_transfer::stream::receive::is_unchanged;
@@ -244,6 +245,9 @@ impl Worker {
         {
             return Ok(Method::Stream(Some(image_name(catalog, base, id))));
         }
+        if Mutation::OverwriteDivergedWrites.is_on() {
+            return Ok(Method::Compare);
+        }
         self.commit(ProtectionCommand::KeepBefore {
             job: self.job.0,
             fence: self.job.1,
@@ -340,6 +344,7 @@ impl Part<'_> {
                             Record::Data { offset, data } => {
                                 self.writer.write(offset, data).await?
                             }
+                            Record::Zero { .. } if Mutation::TransferSkipsZeroes.is_on() => {}
                             Record::Zero { offset, length } => {
                                 self.writer.zero(offset, length).await?
                             }

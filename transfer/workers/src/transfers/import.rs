@@ -11,6 +11,7 @@ use isthmus_advice::streams;
 use isthmus_api::fallback::STREAM_BROKE_OFF;
 use isthmus_catalog::{Catalog, Intake, IntakeStep, JobId, JobStage};
 use isthmus_engine::VolumeId;
+use isthmus_mutation::Mutation;
 use isthmus_runtime::{Stopped, Task, timeout};
 use isthmus_transfer::stream::receive::{Receiver, is_unchanged};
 use isthmus_transfer::stream::{Decoder, Header, Item, Point};
@@ -180,7 +181,9 @@ impl Import {
             )
         });
         let progress = || self.transfer.update(|it| it.activity += 1);
-        if is_unchanged(&image, (base.0, &older), progress).await? {
+        if is_unchanged(&image, (base.0, &older), progress).await?
+            || Mutation::ImportOntoChangedBase.is_on()
+        {
             return Ok(());
         }
         let (name, base) = (&record.name, catalog.snapshot_name(base));

@@ -1,0 +1,122 @@
+//! A received point stays until newer ones replace it (I22). Keep rules come from the source, which may be compromised, so it also stays for
+//! the receiver's minimum retention. The point that was transferred last stays at both ends, or the next transfer would compare all data.
+
+use super::{Commit, Rule, Sight};
+use crate::regions::world::{ENDS, World};
+use isthmus_catalog::{PointId, PointRecord, ProtectionRecord};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub struct Keeping {
+    last_transferred: Option<PointId>,
+    /// The points that either end has lost, and whether keep rules were the first cause.
+    gone: BTreeMap<PointId, bool>,
+}
+
+impl World {
+    pub(super) fn check_keeping(&mut self, commit: Commit<'_>) {
+        let Some([before, after]) = commit.protections().filter(|_| !commit.is_forced()) else {
+            self.checkers.keeping = Keeping::default();
+            return;
+        };
+        let (old, new) = (
+            Vec::from_iter(commit.before.points(before)),
+            Vec::from_iter(commit.after.points(after)),
+        );
+        if let Some(arrived) = new
+            .iter()
+            .find(|it| it.received_ms.is_some() && !old.contains(it))
+        {
+            self.checkers.keeping.last_transferred = Some(arrived.id);
+            if let Some(newest) = old.last().filter(|it| it.id.number >= arrived.id.number) {
+                let what = format!(
+                    "{}: point {} has arrived after point {}",
+                    ENDS[commit.end], arrived.id.number, newest.id.number
+                );
+                self.violate(Rule::NewestPoint, what);
+            }
+        }
+        // A source that is short of space gives up all points that it has cut.
+        let has_yielded = after.serves() && new.iter().all(|it| it.received_ms.is_some());
+        for &point in old.iter().filter(|it| !new.contains(it)) {
+            let is_unasked = self.is_deleted_unasked(commit, point);
+            self.checkers
+                .keeping
+                .gone
+                .entry(point.id)
+                .or_insert(is_unasked && !has_yielded);
+            if is_unasked {
+                self.check_deletion(commit, after, point);
+            }
+        }
+        let keeping = &mut self.checkers.keeping;
+        if let Some(id) = keeping
+            .last_transferred
+            .take_if(|it| keeping.gone.get(it) == Some(&true))
+        {
+            self.violate(
+                Rule::CommonPoint,
+                format!(
+                    "point {} was transferred last, but an end has deleted it",
+                    id.number
+                ),
+            );
+        }
+    }
+
+    fn is_deleted_unasked(
+        &self,
+        Commit { end, before, after }: Commit<'_>,
+        point: PointRecord,
+    ) -> bool {
+        let snapshot = &before.snapshots[&point.snapshot];
+        // A point goes with the last of its volumes.
+        let has_volumes = (snapshot.members.keys())
+            .any(|it| after.volumes.contains_key(it) && !after.is_deleted(*it));
+        has_volumes
+            && after
+                .snapshots
+                .get(&point.snapshot)
+                .is_none_or(|it| it.is_deleted)
+            && !self
+                .checkers
+                .deleted_by_hand
+                .contains(&(end, snapshot.name.clone()))
+            && !self.ends[end].cluster.was_deleted_by_hand(&snapshot.name)
+    }
+
+    fn check_deletion(
+        &mut self,
+        Commit { end, after, .. }: Commit<'_>,
+        record: &ProtectionRecord,
+        point: PointRecord,
+    ) {
+        let Some(received_ms) = point.received_ms else {
+            return;
+        };
+        self.saw(Sight::KeepRule);
+        let what = format!(
+            "{}: the received point {} is deleted",
+            ENDS[end], point.id.number
+        );
+        let (newer, keep) = (
+            after
+                .points(record)
+                .filter(|it| it.snapshot > point.snapshot)
+                .count(),
+            record.plan.keep_remote,
+        );
+        if newer < keep.into() {
+            self.violate(
+                Rule::Irreplaceable,
+                format!("{what} with {newer} newer ones, and {keep} are to be kept"),
+            );
+        }
+        let age_ms = self.ends[end].cluster.wall_ms().saturating_sub(received_ms);
+        if after.far.peer_with_id(record.peer).is_none() {
+            self.violate(Rule::Retention, format!("{what} while its peer is removed"));
+        } else if age_ms < self.plan.setup.retention_seconds * 1000 {
+            self.violate(Rule::Retention, format!("{what} after only {age_ms} ms"));
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Two writers make two histories, and one of them has to be given up. So both ends serve only after an operator has said that the other is
+//! lost, and only until the old source hears of it. A relocation is planned: the new source must open exactly the volumes that the old one
+//! has closed.
+
+use super::{Commit, Rule, Sight};
+use crate::regions::world::{ENDS, PROTECTION, World};
+use isthmus_catalog::{Catalog, Membership, ProtectionRecord, Relation, Role};
+use isthmus_engine::VolumeId;
+use std::collections::BTreeMap;
+
+impl World {
+    pub(super) fn check_roles(&mut self, commit: Commit<'_>) {
+        let Some([before, after]) = commit.protections() else {
+            return;
+        };
+        let (name, heard) = (ENDS[commit.end], after.peer_state());
+        let theirs = self
+            .protection(1 - commit.end)
+            .filter(|it| it.id == after.id);
+        if after.serves()
+            && theirs.is_some_and(ProtectionRecord::serves)
+            && !self.checkers.may_both_serve
+        {
+            self.violate(
+                Rule::OneWriter,
+                format!("{name} serves beside its peer, without a failover"),
+            );
+        }
+        if after.serves() && heard.is_some_and(|it| it.1 == Relation::Behind) {
+            self.violate(
+                Rule::OneWriter,
+                format!("{name} serves, but has heard of its successor"),
+            );
+        }
+        if before.standing.role != Role::Receiver
+            || !after.standing.role.sends()
+            || commit.is_forced()
+        {
+            return;
+        }
+        match heard.map(|it| it.0.standing.role) {
+            Some(Role::HandedOver { .. }) => self.check_relocation(commit, after),
+            role => self.violate(
+                Rule::OneWriter,
+                format!("{name} takes the role from a peer that is {role:?}"),
+            ),
+        }
+    }
+
+    fn check_relocation(&mut self, Commit { end, after, .. }: Commit<'_>, ours: &ProtectionRecord) {
+        let other = self.catalog(1 - end).clone();
+        let theirs = other.far.protections.get(PROTECTION);
+        let Some(theirs) = theirs.filter(|it| matches!(it.standing.role, Role::HandedOver { .. }))
+        else {
+            return;
+        };
+        let opened = group(after, ours);
+        for (name, original) in group(&other, theirs) {
+            let Some(&copy) = opened.get(name) else {
+                self.violate(
+                    Rule::RelocationContent,
+                    format!("{} has taken over without {name}", ENDS[end]),
+                );
+                continue;
+            };
+            let promise = (Rule::RelocationContent, Sight::Relocation);
+            self.checkers
+                .expectations
+                .carry_over((1 - end, original), (end, copy), promise);
+            let [found, wanted] =
+                [&after.volumes[&copy], &other.volumes[&original]].map(|it| it.policy.on_peer_loss);
+            if found != wanted {
+                let what = format!(
+                    "{}: {name} has the policy {found:?} instead of {wanted:?}",
+                    ENDS[end]
+                );
+                self.violate(Rule::RelocationPolicy, what);
+            }
+        }
+    }
+}
+
+/// The protection's current volumes, by name.
+fn group<'a>(catalog: &'a Catalog, record: &ProtectionRecord) -> BTreeMap<&'a str, VolumeId> {
+    let named = |id| Some((catalog.volumes.get(&id)?.name.as_str(), id));
+    record
+        .volumes(Membership::Current)
+        .filter_map(named)
+        .collect()
+}

@@ -1,0 +1,100 @@
+//! After the faults, a new backup must succeed, and each backup that `status` counts must be restorable.
+
+use crate::regions::checkers::{Rule, backups};
+use crate::regions::operator::backups::REPOSITORY;
+use crate::regions::operator::{Operator, VOLUMES, insist};
+use crate::regions::plan::{Damage, Folder};
+use crate::regions::world::ENDS;
+use isthmus_advice::backups::view;
+use isthmus_catalog::{Catalog, JobOutcome, RepositoryTask};
+use std::collections::BTreeSet;
+
+pub async fn settle(east: &Operator, west: &Operator) {
+    let (world, mut claimed, mut last) = (&east.world, Vec::new(), Vec::new());
+    for operator in [east, west] {
+        let Some(ids) = operator.claimed_backups().await else {
+            continue;
+        };
+        claimed.extend(ids.into_iter().map(|id| (ENDS[operator.end], id)));
+        last.extend(
+            operator
+                .last_backup()
+                .await
+                .map(|id| (ENDS[operator.end], id)),
+        );
+    }
+    let restorable = backups::audit(world).await;
+    for (end, id) in claimed.iter().filter(|it| !restorable.contains(&it.1)) {
+        let what = format!(
+            "{end}: after a full check, status counts backup {id:.8} without a warning, but it can't be restored"
+        );
+        world.violate(Rule::BackupClaim, what).await;
+    }
+    for (end, id) in last.iter().filter(|it| !restorable.contains(&it.1)) {
+        let what = format!(
+            "{end}: backup {id:.8} has succeeded after a full check, but can't be restored"
+        );
+        world.violate(Rule::BackupProgress, what).await;
+    }
+}
+
+impl Operator {
+    /// Checks the repository in full, and returns the backups that `status` then counts without a warning.
+    async fn claimed_backups(&self) -> Option<Vec<String>> {
+        let end = self.end;
+        self.world.catalog(end).await.repositories.get(REPOSITORY)?;
+        let check = insist(|| {
+            self.begin_task(RepositoryTask::Check {
+                read_per_mille: 1000,
+            })
+        })
+        .await?;
+        self.ends(check).await.then_some(())?;
+        let claimed = self.world.with(move |world| {
+            let facts = world.ends[end]
+                .cluster
+                .facts(*world.able_nodes(end).first()?);
+            let newest = facts
+                .catalog
+                .volumes
+                .keys()
+                .filter_map(|it| view::newest(&facts.catalog, *it));
+            let is_warned = !view::findings(&facts).is_empty();
+            Some(newest.filter(|_| !is_warned).map(|it| it.id).collect())
+        });
+        claimed.await
+    }
+
+    /// Backs up the open volumes, and returns the backup's id.
+    async fn last_backup(&self) -> Option<String> {
+        let open = |catalog: &Catalog| {
+            let volumes = VOLUMES.iter().filter_map(|it| catalog.volumes.named(it));
+            BTreeSet::from_iter(volumes.filter(|it| !it.1.is_closed()).map(|it| it.0))
+        };
+        let (end, volumes) = (self.end, open(&*self.world.catalog(self.end).await));
+        let job = self
+            .back_up(Some(volumes).filter(|it| !it.is_empty())?)
+            .await?;
+        self.ends(job).await;
+        let job = self.world.catalog(end).await.jobs.get(job)?.clone();
+        if let JobOutcome::Failed(why) = job.end.as_ref()?.outcome.clone() {
+            let checked = self.world.with(move |world| {
+                // Without its key the repository is lost. A block may have rotted in every replica.
+                let is_lost = world
+                    .bucket
+                    .state()
+                    .damage
+                    .contains(&Damage::Lost(Folder::Keys))
+                    || world.ends[end].cluster.scenario().has_rot();
+                (!is_lost).then(|| {
+                    world.violate(
+                        Rule::BackupProgress,
+                        format!("{}: a backup fails after the faults: {why}", ENDS[end]),
+                    )
+                })
+            });
+            checked.await;
+        }
+        job.repository_job()?.backup()?.backup.clone()
+    }
+}
