@@ -1,6 +1,6 @@
 //! The simulated world: what there is, the events, and the loop.
 //!
-//! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `link`
+//! Modules in reading order: `node` (a data node: start, death, its host's inputs and outputs), `nodes` (all of them), `node_checks`, `link`
 //! (sessions and frames), `outlet` (frames that are not taken), `kvdb` (its members
 //! as they ship, or an atomic stand-in), `facts` (what planners and controllers are told), `operator` (domains go and come), `verdicts`, `deletions`, `schedules`, `jobs`, `snapshots` (and clones, and restores), `images` (who reads them), `streams` (what is written once), `control` (what the leader does by itself), `generations` (one node goes on
 //! alone), `clients`, `attachments`, `faults`, `marks`, `rollbacks` (disks go back), `clones`, `versions` (who runs the one before), `waiting` (who waits where nothing has happened),
@@ -23,6 +23,7 @@ mod kvdb;
 mod link;
 mod marks;
 mod node;
+mod node_checks;
 mod nodes;
 mod operator;
 mod outages;

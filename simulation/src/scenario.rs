@@ -2,12 +2,13 @@
 //! with its time. What is left to chance (latencies, delays, what a crash keeps of unsynced data) comes from `seed` while it runs.
 //!
 //! Written down, so that a failure can be made smaller by leaving things out (`shrink`), and kept as a transcript that people can read
-//! (`scenarios/`). Modules: `drawing` (the scenario of a seed), `troubles` (faults and wishes that belong together), `edges` (what
+//! (`scenarios/`). Modules: `fault`, `wish`, `drawing` (the scenario of a seed), `troubles` (faults and wishes that belong together), `edges` (what
 //! strikes in a narrow window), `sites` (two nodes in each site), `late` (what is slow and does not fail), `versions` (nodes that run the one before), `rollbacks` (disks go back), `snapshots` (of volumes), `streams` (long writes in a row), `attachments`, `operations` (jobs, schedules, undeletions), `text` (as lines of text, and back).
 
 mod attachments;
 mod drawing;
 mod edges;
+mod fault;
 mod late;
 mod operations;
 mod outages;
@@ -19,6 +20,7 @@ mod text;
 mod troubles;
 mod upkeep;
 mod versions;
+mod wish;
 
 use crate::checkers::Kind;
 use crate::group::Version;
@@ -27,12 +29,12 @@ use isthmus_catalog::{Command, Durability, Level, OnPeerLoss, VolumeCommand, Vol
 use isthmus_control::Policy;
 use isthmus_engine::{DomainId, Settings};
 use isthmus_journal::Shape;
-use isthmus_simulated_disk::{Ailment, Course};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub use attachments::{Claim, OWNER_SEEDS};
 pub use drawing::{FRESH_FROM, Style, UNPINNED_FROM};
+pub use fault::{Fault, NodeSet, PlannedFault, VolumeSet};
 pub use operations::SchedulePlan;
 pub use outages::{Layout, OUTAGE_SEEDS, WORKER};
 pub use snapshots::Age;
@@ -40,6 +42,7 @@ pub use text::TextError;
 pub(crate) use text::{read_lines, write_lines};
 pub use upkeep::UPKEEP_SEEDS;
 pub use versions::VersionsPlan;
+pub use wish::{PlannedWish, Wish};
 
 /// Microseconds of true time since the beginning.
 pub type Micros = u64;
@@ -316,318 +319,6 @@ impl VolumePlan {
             },
         }
     }
-}
-
-/// A fault and its time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlannedFault {
-    /// When it begins.
-    pub at_us: Micros,
-    /// What.
-    #[serde(flatten)]
-    pub fault: Fault,
-}
-
-/// A fault. Nodes are named by their index: 0 is a1, 1 is b1, 2 is the witness w1 (which holds no volumes), 3 and 4 are a2 and b2, where there
-/// are any. `for_us` is its length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "fault")]
-#[allow(missing_docs, reason = "the fields say the same everywhere: see above")]
-pub enum Fault {
-    /// A node's process is killed; the machine's page cache stays.
-    Kill { node: usize, for_us: Micros },
-    /// A node loses power.
-    PowerLoss { node: usize, for_us: Micros },
-    /// A node's file system drops what was not synced, and is mounted again. The machine keeps its boot id.
-    Remount { node: usize, for_us: Micros },
-    /// A node is stopped in order, and its machine is rebooted.
-    Reboot { node: usize, for_us: Micros },
-    /// All data nodes lose power at once; those of site-a come back after the first time, those of site-b after the second one.
-    PowerLossAtBoth { for_us: [Micros; 2] },
-    /// A node's process is stopped for a while (SIGSTOP).
-    Pause { node: usize, for_us: Micros },
-    /// The link between the sites is cut in both directions.
-    Cut { for_us: Micros },
-    /// The link is cut in one direction: what `from` sends is lost.
-    CutOneWay { from: usize, for_us: Micros },
-    /// The link breaks and comes back at once.
-    Flap,
-    /// The link takes longer by so much.
-    SlowLink { by_us: u64, for_us: Micros },
-    /// A site is cut off from the other one and from kvdb.
-    Isolate { node: usize, for_us: Micros },
-    /// A node doesn't reach kvdb.
-    KvdbUnreachable { node: usize, for_us: Micros },
-    /// What the witness sends to a node is lost; with `both`, what the node sends to it, too.
-    CutWitness {
-        node: usize,
-        both: bool,
-        for_us: Micros,
-    },
-    /// So many of a thousand of kvdb's messages are lost.
-    KvdbLoss { per_mille: u64, for_us: Micros },
-    /// Nobody reaches kvdb.
-    KvdbDown { for_us: Micros },
-    /// Power is lost in the middle of a checkpoint: right after so many changes from now to files that checkpoints write (with
-    /// `commit`, only those are counted that make a checkpoint current).
-    PowerLossInCheckpoint {
-        node: usize,
-        changes: u64,
-        commit: bool,
-        for_us: Micros,
-    },
-    /// A node makes a checkpoint of every volume, as it does by itself after more writes than a run has.
-    Checkpoint { node: usize },
-    /// A node is killed when so many of its frames of resyncs have arrived, from now on.
-    KillInResync {
-        node: usize,
-        frames: u64,
-        for_us: Micros,
-    },
-    /// Bits of what a node's extents hold turn over.
-    FlipBits { node: usize, count: u64 },
-    /// The next writes to a node's extents are reported as done and lost, or land `blocks` blocks away where that is not 0.
-    StrayWrites {
-        node: usize,
-        count: u64,
-        blocks: u64,
-    },
-    /// A node's extents and journal find no more space.
-    FullDisk { node: usize, for_us: Micros },
-    /// A node's disk takes no more changes, until it is mended and the node started again.
-    ReadOnlyDisk { node: usize, for_us: Micros },
-    /// The same for kvdb's log on that disk too. The node's probe finds it, whether or not anybody writes.
-    DeadDisk { node: usize, for_us: Micros },
-    /// A disk takes so many times as long.
-    SlowDisk {
-        node: usize,
-        times: u64,
-        for_us: Micros,
-    },
-    /// A disk does all that it is asked for, and some of it up to so much later.
-    SickDisk {
-        node: usize,
-        ailment: Ailment,
-        course: Course,
-        longest_ms: u64,
-        for_us: Micros,
-    },
-    /// One frame in so many that `from`'s site sends to the other one comes up to so much later, and what follows it in its lane waits for it.
-    LateFrames {
-        from: usize,
-        one_in: u64,
-        longest_ms: u64,
-        for_us: Micros,
-    },
-    /// What `from`'s site sends to the other one comes in bursts: so often, all that was sent since the one before.
-    Bursts {
-        from: usize,
-        every_ms: u64,
-        for_us: Micros,
-    },
-    /// A node finds the link to the other one too slow for a replica behind it, whatever it is like.
-    SlowPeer { node: usize, for_us: Micros },
-    /// A disk is replaced by an empty one, where no volume would be lost by it.
-    ReplaceDisk { node: usize, for_us: Micros },
-    /// A snapshot is taken of all that a node stores, whether it runs or not.
-    Snapshot { node: usize },
-    /// These nodes lose power, and each starts from its last snapshot: after this time, or up to twice as long.
-    Restore { nodes: NodeSet, for_us: Micros },
-    /// A data node is cut off for good and runs on; a clone starts from its last snapshot.
-    Clone { node: usize, for_us: Micros },
-    /// These nodes are cut off from those (where none are named, from all others), also for kvdb; `one_way`: only what they send is lost.
-    Partition {
-        apart: NodeSet,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        from: Option<NodeSet>,
-        one_way: bool,
-        for_us: Micros,
-    },
-    /// The node that is primary of the volume with this index is killed, or loses power.
-    LosePrimary {
-        volume: usize,
-        power: bool,
-        for_us: Micros,
-    },
-}
-
-impl Fault {
-    /// The one node that it strikes, if it is about one (`Isolate` and `CutOneWay` are about its site).
-    pub(crate) fn node_mut(&mut self) -> Option<&mut usize> {
-        match self {
-            Fault::Kill { node, .. }
-            | Fault::PowerLoss { node, .. }
-            | Fault::Remount { node, .. }
-            | Fault::Reboot { node, .. }
-            | Fault::Pause { node, .. }
-            | Fault::KvdbUnreachable { node, .. }
-            | Fault::CutWitness { node, .. }
-            | Fault::PowerLossInCheckpoint { node, .. }
-            | Fault::Checkpoint { node }
-            | Fault::KillInResync { node, .. }
-            | Fault::FlipBits { node, .. }
-            | Fault::StrayWrites { node, .. }
-            | Fault::FullDisk { node, .. }
-            | Fault::ReadOnlyDisk { node, .. }
-            | Fault::DeadDisk { node, .. }
-            | Fault::SlowDisk { node, .. }
-            | Fault::SickDisk { node, .. }
-            | Fault::Snapshot { node }
-            | Fault::Clone { node, .. }
-            | Fault::SlowPeer { node, .. }
-            | Fault::ReplaceDisk { node, .. } => Some(node),
-            Fault::PowerLossAtBoth { .. }
-            | Fault::Cut { .. }
-            | Fault::CutOneWay { .. }
-            | Fault::Flap
-            | Fault::Restore { .. }
-            | Fault::SlowLink { .. }
-            | Fault::LateFrames { .. }
-            | Fault::Bursts { .. }
-            | Fault::Isolate { .. }
-            | Fault::KvdbLoss { .. }
-            | Fault::KvdbDown { .. }
-            | Fault::Partition { .. }
-            | Fault::LosePrimary { .. } => None,
-        }
-    }
-}
-
-/// Some of the nodes, written as a list of their indexes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Vec<usize>", into = "Vec<usize>")]
-pub struct NodeSet(u8);
-
-/// Some of the first eight volumes, in the same way.
-pub type VolumeSet = NodeSet;
-
-impl NodeSet {
-    /// These; an index that no node has counts for nothing.
-    pub fn of(nodes: impl IntoIterator<Item = usize>) -> NodeSet {
-        let nodes = nodes.into_iter().filter(|node| *node < 8);
-        NodeSet(nodes.fold(0, |set, node| set | 1 << node))
-    }
-
-    /// Whether this node is one of them.
-    #[must_use]
-    pub fn contains(self, node: usize) -> bool {
-        node < 8 && self.0 & 1 << node != 0
-    }
-}
-
-impl From<Vec<usize>> for NodeSet {
-    fn from(nodes: Vec<usize>) -> NodeSet {
-        NodeSet::of(nodes)
-    }
-}
-
-impl From<NodeSet> for Vec<usize> {
-    fn from(set: NodeSet) -> Vec<usize> {
-        (0..8).filter(|node| set.contains(*node)).collect()
-    }
-}
-
-/// What the operator asks for, and when.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlannedWish {
-    /// When.
-    pub at_us: Micros,
-    /// What.
-    #[serde(flatten)]
-    pub wish: Wish,
-}
-
-/// What an operator asks for: domains by number, 1 is site-a, 2 is site-b, 3 is the witness.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "wish")]
-#[allow(missing_docs, reason = "most have one field, the domain's number")]
-pub enum Wish {
-    /// `domain-ctl deactivate clusterdomain`.
-    Deactivate { domain: u32 },
-    /// `domain-ctl deactivate clusterdomain --accept-data-loss`.
-    DeactivateAcceptingLoss { domain: u32 },
-    /// `domain-ctl activate clusterdomain`.
-    Activate { domain: u32 },
-    /// `domain-ctl delete volume`, of the volume with this index; refused while it is served.
-    DeleteVolume { volume: usize },
-    /// `domain-ctl create volume`: one that no client comes to. It is empty, whatever was in its place before.
-    CreateVolume { blocks: u64 },
-    /// `domain-ctl expand volume`, of the volume with this index, to so many blocks.
-    ExpandVolume { volume: usize, blocks: u64 },
-    /// `domain-ctl relocate volume`, of the volume with this index, to the node with this one.
-    RelocateVolume { volume: usize, node: usize },
-    /// `isthmusd attach --force` of version 0.3, of the volume with this index, on the machine of the node with this one.
-    AttachVolume {
-        volume: usize,
-        node: usize,
-        shared: bool,
-    },
-    /// `isthmusd attach`, in one of its ways.
-    ClaimVolume {
-        volume: usize,
-        node: usize,
-        shared: bool,
-        claim: Claim,
-    },
-    /// The first holder's device confirms the volume's hand-over, if one waits for that.
-    ConfirmHandOver { volume: usize },
-    /// `domain-ctl publish volume`. The volume's clients then are that publication's device.
-    PublishVolume { volume: usize, node: usize },
-    /// `domain-ctl detach volume --force`, wherever it is attached.
-    DetachVolume { volume: usize },
-    /// `domain-ctl add replica`, of the volume with this index, on the node with this one.
-    AddReplica { volume: usize, node: usize },
-    /// `domain-ctl remove replica`.
-    RemoveReplica { volume: usize, node: usize },
-    /// `domain-ctl create snapshot`, of those of these volumes that exist.
-    TakeSnapshot { volumes: VolumeSet },
-    /// `domain-ctl delete snapshot`, of one that the volume with this index is in.
-    DeleteSnapshot { volume: usize, age: Age },
-    /// `domain-ctl create volume --from-snapshot`: makes the volume with the index `to`, unless it has been made.
-    CloneVolume { volume: usize, age: Age, to: usize },
-    /// `domain-ctl flatten volume`.
-    FlattenVolume { volume: usize },
-    /// `domain-ctl cancel job`, of the volume's running flatten job.
-    CancelFlatten { volume: usize },
-    /// `domain-ctl restore volume --force`.
-    RestoreVolume { volume: usize, age: Age },
-    /// `domain-ctl restore volume`, which is refused while the volume has clients.
-    RestoreUnusedVolume { volume: usize, age: Age },
-    /// `domain-ctl restore snapshot --force`, of a snapshot of this volume.
-    RestoreGroup { volume: usize, age: Age },
-    /// `domain-ctl hold snapshot`.
-    HoldSnapshot { volume: usize, age: Age },
-    /// `domain-ctl cancel job`, of the volume's running restore.
-    CancelRestore { volume: usize },
-    /// The same, as soon as a restore of the volume begins to write.
-    CancelRestoreHalfway { volume: usize },
-    /// `domain-ctl evacuate node`.
-    EvacuateNode { node: usize },
-    /// `domain-ctl cancel job`, of the node's running evacuation.
-    CancelEvacuation { node: usize },
-    /// `domain-ctl set cluster --rebuild-after`.
-    RebuildAfter { seconds: u32 },
-    /// `domain-ctl maintenance node`.
-    Maintain { node: usize, seconds: u32 },
-    /// `domain-ctl rebalance`.
-    Rebalance,
-    /// The volume's clients are stopped, and `domain-ctl delete volume` keeps it for so long.
-    DiscardVolume { volume: usize, keep_ms: u64 },
-    /// `domain-ctl undelete volume`; its clients are started again.
-    UndeleteVolume { volume: usize },
-    /// `domain-ctl create schedule`. A run has one.
-    SetSchedule { plan: SchedulePlan },
-    /// Suspends or resumes that schedule.
-    SuspendSchedule { suspended: bool },
-    /// Saves the catalog to a file.
-    SaveKvdb,
-    /// As [`Wish::ForceGeneration`], from the catalog that was saved last.
-    RestoreKvdb { node: usize, off_for_us: Micros },
-    /// `domain-ctl upgrade finish`; so long passes between what the nodes say and the change.
-    FinishUpgrade { late_us: Micros },
-    /// All nodes but this one are switched off, and it is made to go on alone (`domain-ctl kvdb recover --force-new-cluster`); the others
-    /// are put on again after this time, or up to twice as long.
-    ForceGeneration { node: usize, off_for_us: Micros },
 }
 
 /// A client: it opens its volume somewhere, does things, leaves, and comes back elsewhere.
