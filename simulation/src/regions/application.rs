@@ -59,8 +59,8 @@ impl World {
                 if let Some((place, process)) =
                     place.and_then(|it| Some((it, self.processes.get(&it)?.token)))
                 {
-                    // Changes can be imported only into a copy that nobody has written to.
-                    let only_reads = record.name.ends_with(COPY_SUFFIX) && self.random.chance(3, 4);
+                    let only_reads = record.name.ends_with(COPY_SUFFIX)
+                        && (self.random.chance(3, 4) || !self.plan.setup.writes_imports);
                     visits.push(Visit {
                         place,
                         process,

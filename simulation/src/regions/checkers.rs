@@ -5,6 +5,7 @@ mod expectations;
 pub mod images;
 mod keeping;
 mod own_writes;
+mod owners;
 mod points;
 mod roles;
 mod status;
@@ -14,7 +15,7 @@ pub use status::watch;
 
 use super::world::{ENDS, PROTECTION, World};
 use clap::ValueEnum;
-use isthmus_catalog::{Catalog, ProtectionRecord};
+use isthmus_catalog::{Catalog, JobId, JobOutcome, ProtectionRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -53,6 +54,8 @@ pub enum Rule {
     CommonPoint,
     /// Backups hold exactly the snapshots that they need, and each base belongs to its volume's newest backup.
     Holds,
+    /// The cluster's own holds, transfers and scheduled backups name their owners.
+    Owners,
     /// A point never goes into the copy of another volume (I21).
     Identity,
     /// A received point, or a backup, is deleted only by an operator, or for newer ones (I22).
@@ -157,6 +160,18 @@ impl<'a> Commit<'a> {
         Some([before?, after?]).filter(|[before, after]| before.id == after.id)
     }
 
+    /// None unless the job ends with this commit. The catalog forgets a transfer's job, so its point tells.
+    fn has_succeeded(self, id: JobId) -> Option<bool> {
+        match self.after.jobs.get(id) {
+            Some(job) => Some(job.end.as_ref()?.outcome == JobOutcome::Succeeded),
+            None => {
+                let [before, after] = self.protections()?;
+                let point = before.transfer.filter(|it| it.job == id)?.point;
+                Some(self.after.point(after, point).is_some())
+            }
+        }
+    }
+
     /// Whether the catalog was replaced, by a forced generation or a rollback of all nodes.
     fn is_forced(self) -> bool {
         self.before.lineage != self.after.lineage || self.after.revision <= self.before.revision
@@ -173,6 +188,7 @@ impl World {
         self.check_keeping(commit);
         self.follow_backups(commit);
         self.follow_streams(commit);
+        self.check_owners(commit);
     }
 
     pub(super) fn saw(&mut self, sight: Sight) {

@@ -43,6 +43,8 @@ pub struct Setup {
     pub has_repository: bool,
     /// The seconds between scheduled backups; none without a schedule.
     pub backup_every_seconds: Option<u64>,
+    /// Whether applications sometimes write to imported volumes, which then take no stream of changes.
+    pub writes_imports: bool,
     /// The rate of each connection to the peer or the store.
     pub bytes_per_second: u64,
 }
@@ -56,6 +58,7 @@ impl Default for Setup {
             retention_seconds: 0,
             has_repository: false,
             backup_every_seconds: None,
+            writes_imports: false,
             bytes_per_second: 8 << 20,
         }
     }
@@ -108,7 +111,7 @@ pub enum Step {
     Reinstall {
         keeps_id: bool,
     },
-    /// Each write of a worker arrives a second time, some seconds later.
+    /// Each write of a worker arrives several more times, over some seconds.
     RepeatWrites {
         for_us: Micros,
     },

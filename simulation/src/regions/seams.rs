@@ -30,8 +30,9 @@ use tokio::sync::Notify;
 
 /// The time of a message between two nodes.
 const DELAY: Duration = Duration::from_millis(1);
-/// The longest delay of a repeated write.
-const REPEAT_MS_MAX: u64 = 4_000;
+/// A repeated write arrives this often, each time after a pause of up to [`REPEAT_MS_MAX`].
+const REPEATS: usize = 6;
+const REPEAT_MS_MAX: u64 = 1_000;
 
 /// Implements every seam for one process.
 #[derive(Clone)]
@@ -177,21 +178,13 @@ impl Volumes for Adapter {
         worker: (JobId, u64),
         request: ClientRequest,
     ) -> BoxFuture<'_, Outcome> {
-        let (place, token, repeated) = (self.place, self.token, request.clone());
+        let (place, repeated) = (self.place, request.clone());
         drop(self.world.with(move |world| {
             if let Some(operator) = world.awaited_writes.remove(&(place.0, worker.0)) {
                 _ = operator.send(());
             }
             if world.now < world.repeats_writes_until[place.0] {
-                let late = Duration::from_millis(world.random.below(REPEAT_MS_MAX));
-                world.spawn(|world| async move {
-                    sleep(late).await;
-                    if world.with(move |it| it.is_alive(place, token)).await {
-                        world
-                            .ask_host(place, volume, HostRequest::SubmitForJob(worker, repeated))
-                            .await;
-                    }
-                });
+                world.spawn(|world| repeat_write(world, (place.0, volume), worker, repeated));
             }
         }));
         (self.world).ask_host(place, volume, HostRequest::SubmitForJob(worker, request))
@@ -296,5 +289,34 @@ impl Machine for Adapter {
 
     fn connector(&self) -> Option<Connector> {
         Some(self.bucket.connector())
+    }
+}
+
+/// Sends a worker's write to the volume's primary again, whether or not the worker still has its job.
+async fn repeat_write(
+    world: Handle,
+    (end, volume): (usize, VolumeId),
+    worker: (JobId, u64),
+    request: ClientRequest,
+) {
+    for _ in 0..REPEATS {
+        sleep(Duration::from_millis(
+            world.with(|it| it.random.below(REPEAT_MS_MAX)).await,
+        ))
+        .await;
+        let primary = world
+            .catalog(end)
+            .await
+            .volumes
+            .get(&volume)
+            .and_then(|it| it.primary);
+        if let Some(primary) = primary {
+            let place = (end, primary.node.0 as usize - 1);
+            drop(world.ask_host(
+                place,
+                volume,
+                HostRequest::SubmitForJob(worker, request.clone()),
+            ));
+        }
     }
 }

@@ -6,7 +6,6 @@
 use super::{Commit, Rule, Sight};
 use crate::regions::content::{Content, ZEROES};
 use crate::regions::world::{ENDS, World};
-use isthmus_catalog::JobOutcome;
 use isthmus_engine::VolumeId;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -162,22 +161,18 @@ impl World {
             {
                 continue;
             }
-            let job = before
+            let has_succeeded = before
                 .jobs
                 .restore_of(id)
-                .and_then(|it| after.jobs.get(it.0));
-            match job.and_then(|it| it.end.as_ref()).map(|it| &it.outcome) {
-                Some(JobOutcome::Failed(_) | JobOutcome::Cancelled) => {
-                    expectations.carry_over(key, key, (Rule::UndoContent, Sight::Undo));
-                }
-                outcome => {
-                    let replaced = expectations.volumes.remove(&key);
-                    expectations.set(key, None);
-                    if let Some(replaced) = replaced.filter(|_| old.is_standby && outcome.is_some())
-                    {
-                        self.check_own_writes(after, key, replaced);
-                    }
-                }
+                .and_then(|it| commit.has_succeeded(it.0));
+            if has_succeeded == Some(false) {
+                expectations.carry_over(key, key, (Rule::UndoContent, Sight::Undo));
+                continue;
+            }
+            let replaced = expectations.volumes.remove(&key);
+            expectations.set(key, None);
+            if let Some(replaced) = replaced.filter(|_| old.is_standby && has_succeeded.is_some()) {
+                self.check_own_writes(after, key, replaced);
             }
         }
     }

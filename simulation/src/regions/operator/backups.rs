@@ -22,6 +22,8 @@ use tokio::sync::oneshot;
 pub const URL: &str = "s3://bucket/backups";
 pub const PASSWORD: &str = "password";
 pub const REPOSITORY: &str = "r";
+/// The tag of the holds that an operator places, also in the scenario of a cluster.
+pub const HOLD_TAG: &str = "keep";
 /// The schedule's name, and so that of its backup set.
 pub const SCHEDULE: &str = "often";
 
@@ -169,7 +171,7 @@ impl Operator {
             .world
             .pick(Vec::from_iter(catalog.snapshots.keys().copied()))
             .await?;
-        let tag = "keep".to_owned();
+        let tag = HOLD_TAG.to_owned();
         self.commit(Command::Snapshot(SnapshotCommand::Hold { snapshot, tag }))
             .await?;
         let command = RepositoryCommand::BackUpSnapshot {

@@ -166,6 +166,7 @@ impl Plan {
             ends: [0, 1].map(|end| clusters::draw(random, end)),
             setup: Setup {
                 faults_end_us: FAULTS_END,
+                writes_imports: seed.is_multiple_of(2),
                 retention_seconds: pick(random, &[0, 0, 20]),
                 point_every_seconds: has_far.then(|| 2 + random.below(5) as u32),
                 keep: 2 + random.below(2) as u16,
