@@ -15,7 +15,7 @@ pub use status::watch;
 
 use super::world::{ENDS, PROTECTION, World};
 use clap::ValueEnum;
-use isthmus_catalog::{Catalog, JobId, JobOutcome, ProtectionRecord};
+use isthmus_catalog::{Catalog, JobId, JobOutcome, JobStage, ProtectionRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -160,9 +160,10 @@ impl<'a> Commit<'a> {
         Some([before?, after?]).filter(|[before, after]| before.id == after.id)
     }
 
-    /// None unless the job ends with this commit. The catalog forgets a transfer's job, so its point tells.
+    /// None while the job's result is open. The catalog forgets a transfer's job, so its point tells.
     fn has_succeeded(self, id: JobId) -> Option<bool> {
         match self.after.jobs.get(id) {
+            Some(job) if job.stage == JobStage::Reverting => Some(false),
             Some(job) => Some(job.end.as_ref()?.outcome == JobOutcome::Succeeded),
             None => {
                 let [before, after] = self.protections()?;
