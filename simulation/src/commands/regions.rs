@@ -5,7 +5,7 @@ use super::mutations::{break_rule, turn_on};
 use super::search::{fresh_seed, show_progress};
 use clap::{ArgGroup, Args};
 use parking_lot::Mutex;
-use simulation::regions::{self, Rule, Violation, plan::Plan};
+use simulation::regions::{self, Rule, Sight, Violation, plan::Plan};
 use simulation::shrink::Trial;
 use simulation::timeline::Recording;
 use std::collections::BTreeMap;
@@ -20,6 +20,8 @@ const RUN_TIME_MAX: Duration = Duration::from_secs(600);
 const SEEDS_LISTED_MAX: usize = 12;
 /// Begins each line of a run that reports a broken rule.
 const BROKEN: &str = "BROKE ";
+const INCOMPLETE: &str =
+    "progress was not checked: a job has outlasted the run, or kvdb has lost commits";
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("one").conflicts_with_all(["seeds", "from", "jobs"])))]
@@ -33,7 +35,7 @@ pub struct Options {
     /// Print the steps, jobs and points as they happen. Twice: also the events inside each cluster.
     #[arg(long, action = clap::ArgAction::Count, requires = "one")]
     trace: u8,
-    /// Stop as soon as this rule breaks, and ignore the others.
+    /// Stop as soon as this rule breaks, and ignore the others except `cluster`.
     #[arg(long)]
     rule: Option<Rule>,
     /// Write the plan to this file. With --rule, first leave out all that is not needed to break it.
@@ -97,9 +99,12 @@ fn run_one(plan: Plan, options: &Options) -> bool {
     outcome
         .findings
         .broken
-        .retain(|rule, _| options.rule.is_none_or(|it| it == *rule));
+        .retain(|rule, _| *rule == Rule::Cluster || options.rule.is_none_or(|it| it == *rule));
     for (rule, Violation { at_us, what }) in &outcome.findings.broken {
         println!("{BROKEN}{rule} at {at_us} us: {what}");
+    }
+    if outcome.findings.broken.is_empty() && !outcome.findings.sights.contains_key(&Sight::End) {
+        println!("{INCOMPLETE}");
     }
     let (seconds, sights) = (outcome.nanoseconds as f64 / 1e9, &outcome.findings.sights);
     println!(
@@ -223,7 +228,12 @@ fn run_child(source: [&str; 2], rule: Option<Rule>, mutation: Option<&str>) -> B
         child::run(command, RUN_TIME_MAX)
     });
     let output = match ended {
-        Ok(ended) if ended.is_success => return Broken::new(),
+        Ok(ended) if ended.is_success => {
+            if rule.is_none() && ended.output.contains(INCOMPLETE) {
+                println!("regions {}: {INCOMPLETE}", source.join(" "));
+            }
+            return Broken::new();
+        }
         Ok(ended) => ended.output,
         Err(error) => error.to_string(),
     };

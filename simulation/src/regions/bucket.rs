@@ -93,8 +93,7 @@ impl State {
 
     /// Harms one object of the folder, and returns its path.
     pub fn harm(&mut self, damage: Damage) -> Option<String> {
-        let (Damage::Lost(folder) | Damage::Corrupt(folder) | Damage::Unreadable(folder)) = damage;
-        let folder = format!("{folder:?}").to_lowercase();
+        let folder = format!("{:?}", damage.folder()).to_lowercase();
         let mut paths = Vec::from_iter(self.below(&folder).map(|it| it.0.clone()));
         let at = self.random.below(paths.len().max(1) as u64) as usize;
         let path = (!paths.is_empty()).then(|| paths.swap_remove(at))?;

@@ -195,6 +195,13 @@ pub enum Damage {
     Unreadable(Folder),
 }
 
+impl Damage {
+    pub(super) fn folder(self) -> Folder {
+        let (Damage::Lost(folder) | Damage::Corrupt(folder) | Damage::Unreadable(folder)) = self;
+        folder
+    }
+}
+
 /// A folder of the repository.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

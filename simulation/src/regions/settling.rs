@@ -4,6 +4,7 @@
 mod backups;
 mod far;
 
+use super::checkers::backups::audit;
 use super::checkers::{Rule, Sight};
 use super::operator::backups::SCHEDULE;
 use super::operator::{Operator, insist, until};
@@ -37,6 +38,12 @@ pub async fn run(world: &Handle) {
     east.renew_pairing().await;
     let has_ended = tokio::join!(east.end_jobs(), west.end_jobs());
     if has_ended != (true, true) {
+        // Progress is blocked, but the stored copies must still be right.
+        tokio::join!(
+            east.check_claimed_point(),
+            west.check_claimed_point(),
+            audit(world)
+        );
         return;
     }
     far::settle(&east, &west).await;

@@ -37,9 +37,19 @@ fn breaks(text: &str, rule: &str) -> bool {
 #[test]
 fn a_transcript_without_a_known_fault_breaks_no_rule() {
     for (name, text) in transcripts().filter(|it| !it.1.contains(KNOWN_FAULT)) {
-        let findings = run(Plan::parse(&text).unwrap(), None).findings;
+        let plan = Plan::parse(&text).unwrap();
+        let wanted = [
+            plan.setup.point_every_seconds.map(|_| Sight::Point),
+            plan.setup.has_repository.then_some(Sight::Backup),
+            Some(Sight::End),
+        ];
+        let findings = run(plan, None).findings;
         assert!(
-            findings.broken.is_empty() && findings.sights.contains_key(&Sight::End),
+            findings.broken.is_empty()
+                && wanted
+                    .iter()
+                    .flatten()
+                    .all(|it| findings.sights.contains_key(it)),
             "{name}: {findings:?}"
         );
     }

@@ -6,7 +6,7 @@ use super::{Commit, Rule, Sight};
 use crate::checkers::backups::check_holds;
 use crate::regions::content::{decode, difference};
 use crate::regions::operator::backups::{PASSWORD, REPOSITORY, URL};
-use crate::regions::plan::{Damage, Folder, Step};
+use crate::regions::plan::{Damage, Folder};
 use crate::regions::world::{ENDS, Handle, World};
 use bytes::Bytes;
 use isthmus_catalog::{BackupTask, Catalog, Intake, IntakeSource, JobOutcome, JobRecord};
@@ -22,6 +22,8 @@ const AGE_MS_MAX: u64 = 5_000;
 pub struct Backups {
     /// Those whose jobs have succeeded, by id.
     taken: BTreeMap<String, Taken>,
+    /// The ids of the backups that an operator has asked to delete.
+    pub forgotten: BTreeSet<String>,
     /// The number of the key that each cluster has committed last.
     pub keys: [u64; 2],
 }
@@ -175,16 +177,19 @@ impl World {
             (
                 bucket.has(&path),
                 bucket.deleted.contains(&path),
-                !bucket.damage.is_empty(),
+                bucket
+                    .damage
+                    .iter()
+                    .any(|it| it.folder() == Folder::Snapshots),
             )
         };
-        let forgets = self.plan.steps.iter().any(|it| it.step == Step::Forget);
+        let forgotten = self.checkers.backups.forgotten.clone();
         if is_there && !is_damaged {
             self.violate(
                 Rule::Absence,
                 format!("backup {id:.8} has succeeded and is in the store, but is not listed"),
             );
-        } else if is_deleted && !is_damaged && !forgets {
+        } else if is_deleted && !is_damaged && !forgotten.contains(id) {
             self.saw(Sight::KeepRule);
             let kept = |name: &String| {
                 listed
@@ -196,7 +201,7 @@ impl World {
                 || taken
                     .images
                     .keys()
-                    .any(|it| kept(it) < self.plan.setup.keep.into())
+                    .any(|it| kept(it) + forgotten.len() < self.plan.setup.keep.into())
             {
                 self.violate(
                     Rule::Irreplaceable,
@@ -247,14 +252,24 @@ pub async fn audit(world: &Handle) -> BTreeSet<String> {
         (repository, taken, damage)
     };
     let mut restorable = BTreeSet::new();
-    let Ok(repository) = repository else {
-        return restorable;
+    let listing = async {
+        let repository = repository?;
+        Ok::<_, Error>((repository.list().await?.backups, repository))
     };
-    let listed = repository
-        .list()
-        .await
-        .map(|it| it.backups)
-        .unwrap_or_default();
+    let (listed, repository) = match listing.await {
+        Ok(found) => found,
+        Err(error) => {
+            if damage.is_empty() && !taken.is_empty() {
+                world
+                    .violate(
+                        Rule::BackupContent,
+                        format!("a sound store can't be listed: {error}"),
+                    )
+                    .await;
+            }
+            return restorable;
+        }
+    };
     for backup in &listed {
         match compare(world, &repository, backup, taken.get(&backup.id)).await {
             Ok(()) => drop(restorable.insert(backup.id.clone())),

@@ -83,7 +83,11 @@ impl World {
 
     fn check_received(&mut self, commit: Commit<'_>, point: PointRecord, copy: Image) {
         let Some(cut) = self.cut_for(commit, point, copy.volume) else {
-            return;
+            let what = format!(
+                "{}: point {} of {} comes from no image that was cut",
+                ENDS[copy.end], point.id.number, copy.volume
+            );
+            return self.violate(Rule::PointContent, what);
         };
         let points = &mut self.checkers.points;
         points.arrived.push(cut);

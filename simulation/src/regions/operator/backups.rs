@@ -104,10 +104,17 @@ impl Operator {
                 read_per_mille: self.world.pick(vec![0, 1000]).await?,
             },
             Step::Prune => RepositoryTask::Prune,
-            Step::Forget => RepositoryTask::Forget {
-                backup: self.world.pick(self.list().await?.items).await?.id,
-                writer: None,
-            },
+            Step::Forget => {
+                let backup = self.world.pick(self.list().await?.items).await?.id;
+                let id = backup.clone();
+                self.world
+                    .with(|it| it.checkers.backups.forgotten.insert(id))
+                    .await;
+                RepositoryTask::Forget {
+                    backup,
+                    writer: None,
+                }
+            }
             Step::TakeOver => RepositoryTask::TakeOver {
                 set: SCHEDULE.to_owned(),
                 writer: None,

@@ -3,10 +3,10 @@
 use crate::regions::checkers::{Rule, backups};
 use crate::regions::operator::backups::REPOSITORY;
 use crate::regions::operator::{Operator, VOLUMES, insist};
-use crate::regions::plan::{Damage, Folder};
+use crate::regions::plan::Folder;
 use crate::regions::world::ENDS;
 use isthmus_advice::backups::view;
-use isthmus_catalog::{Catalog, JobOutcome, RepositoryTask};
+use isthmus_catalog::{Catalog, JobId, JobOutcome, RepositoryTask};
 use std::collections::BTreeSet;
 
 pub async fn settle(east: &Operator, west: &Operator) {
@@ -47,8 +47,8 @@ impl Operator {
             self.begin_task(RepositoryTask::Check {
                 read_per_mille: 1000,
             })
-        })
-        .await?;
+        });
+        let check = self.require("a check", check.await).await?;
         self.ends(check).await.then_some(())?;
         let claimed = self.world.with(move |world| {
             let facts = world.ends[end]
@@ -65,6 +65,15 @@ impl Operator {
         claimed.await
     }
 
+    /// Reports a job that could not be begun.
+    async fn require(&self, work: &str, job: Option<JobId>) -> Option<JobId> {
+        if job.is_none() {
+            let what = format!("{}: {work} is refused after the faults", ENDS[self.end]);
+            self.world.violate(Rule::BackupProgress, what).await;
+        }
+        job
+    }
+
     /// Backs up the open volumes, and returns the backup's id.
     async fn last_backup(&self) -> Option<String> {
         let open = |catalog: &Catalog| {
@@ -72,8 +81,9 @@ impl Operator {
             BTreeSet::from_iter(volumes.filter(|it| !it.1.is_closed()).map(|it| it.0))
         };
         let (end, volumes) = (self.end, open(&*self.world.catalog(self.end).await));
+        volumes.first()?;
         let job = self
-            .back_up(Some(volumes).filter(|it| !it.is_empty())?)
+            .require("a backup", insist(|| self.back_up(volumes.clone())).await)
             .await?;
         self.ends(job).await;
         let job = self.world.catalog(end).await.jobs.get(job)?.clone();
@@ -84,7 +94,8 @@ impl Operator {
                     .bucket
                     .state()
                     .damage
-                    .contains(&Damage::Lost(Folder::Keys))
+                    .iter()
+                    .any(|it| it.folder() == Folder::Keys)
                     || world.ends[end].cluster.scenario().has_rot();
                 (!is_lost).then(|| {
                     world.violate(

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 /// Longer than the pause after transfers that have failed several times in a row.
 const POINT_WITHIN: Duration = Duration::from_secs(150);
+/// Enough for a transfer that is tried again soon.
+const RETRY_WITHIN: Duration = Duration::from_secs(15);
 
 pub async fn settle(east: &Operator, west: &Operator) -> Option<()> {
     let (world, ends) = (&east.world, [east, west]);
@@ -188,6 +190,8 @@ impl Operator {
             })
         };
 
+        // A problem may be left over from the faults.
+        until(world, RETRY_WITHIN, has_arrived).await;
         if !until(world, POINT_WITHIN, move |it| {
             has_arrived(it) || is_explained(it)
         })
@@ -202,7 +206,7 @@ impl Operator {
         world.with(move |it| has_arrived(it).then_some(())).await
     }
 
-    async fn check_claimed_point(&self) -> Option<()> {
+    pub(super) async fn check_claimed_point(&self) -> Option<()> {
         let (world, end) = (&self.world, self.end);
         let claimed = world.with(move |world| {
             let (catalog, record) = (world.catalog(end), world.protection(end)?);
