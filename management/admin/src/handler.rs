@@ -11,7 +11,7 @@ use axum::http::{Extensions, HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use isthmus_api::endpoint::{Endpoint, Output, Parser};
 use isthmus_api::{OWNER_HEADER, WorkOwner};
-use isthmus_catalog::{Cause, RequestId};
+use isthmus_catalog::{Catalog, Cause, RequestId};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
@@ -77,12 +77,18 @@ impl Call {
     /// The owner that the caller names for a new job or hold.
     ///
     /// # Errors
-    /// 400 when the header is malformed.
+    /// 400 when the header is malformed or too long.
     pub fn owner(&self) -> Result<Option<WorkOwner>, HttpError> {
-        let owner = self
-            .headers
-            .get(OWNER_HEADER)
-            .map(|it| WorkOwner::from_header(it.as_bytes()));
+        let owner = self.headers.get(OWNER_HEADER).map(|header| {
+            let it = WorkOwner::from_header(header.as_bytes())?;
+            match it.kind.len() + it.name.len() + it.uid.len() + it.task.len() {
+                ..=Catalog::TEXT_BYTES_MAX => Ok(it),
+                _ => Err(format!(
+                    "its fields may have at most {} bytes together",
+                    Catalog::TEXT_BYTES_MAX
+                )),
+            }
+        });
         owner
             .transpose()
             .map_err(|why| HttpError::field(&format!("header {OWNER_HEADER}"), why))

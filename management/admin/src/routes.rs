@@ -10,7 +10,8 @@ use crate::handler::{self, Handler};
 use crate::{intake, kubernetes};
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, Path, Request, State};
+use axum::extract::rejection::RawPathParamsRejection;
+use axum::extract::{DefaultBodyLimit, Path, RawPathParams, Request, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::middleware::{self, Next};
@@ -54,6 +55,7 @@ pub fn router(cluster: Arc<dyn ClusterAccess>, client: u64, entrance: Entrance) 
             intake::admit,
         ))
         .route(UPLOAD_PATH, upload.fallback(wrong_method))
+        .layer(middleware::from_fn(check_path))
         .layer(middleware::from_fn_with_state(guard, guard::admit))
         .layer(middleware::from_fn(bounded))
         .layer(middleware::from_fn(kubernetes::status::translate))
@@ -143,6 +145,20 @@ async fn wrong_method(request: Request) -> HttpError {
     HttpError {
         status: StatusCode::METHOD_NOT_ALLOWED,
         error: error.next("see /v1/openapi.json"),
+    }
+}
+
+/// axum's own refusal would be plain text.
+async fn check_path(
+    parameters: Result<RawPathParams, RawPathParamsRejection>,
+    request: Request,
+    next: Next,
+) -> Response {
+    match parameters {
+        Err(RawPathParamsRejection::InvalidUtf8InPathParam(_)) => {
+            HttpError::field("path", "a name in it is not UTF-8".to_owned()).into_response()
+        }
+        _ => next.run(request).await,
     }
 }
 
