@@ -359,7 +359,7 @@ async fn a_holds_owner_is_stored_from_level_four_and_ignored_below() {
         let memory = with_volume().await;
         memory.catalog.lock().level = level;
         take(&memory, "monday", &["demo"]).await;
-        let hold = |owner| {
+        let hold = |owner: &str| {
             let request = Request::post(
                 isthmus_api::endpoints::hold_snapshot("monday", &Default::default()).path,
             )
@@ -369,10 +369,53 @@ async fn a_holds_owner_is_stored_from_level_four_and_ignored_below() {
             send(&memory, request.body(Body::from("{}")).unwrap())
         };
         assert_eq!(hold("name=a").await.1["code"], "invalid");
+        let long = format!("kind={}", "x".repeat(513));
+        assert_eq!(hold(&long).await.1["code"], "invalid");
         let (status, held) = hold("kind=script&name=a%2Fb").await;
         assert_eq!(
             (status, &held["holds"][0]["owner"]),
             (StatusCode::OK, &shown)
         );
     }
+}
+
+#[tokio::test]
+async fn a_hold_that_the_next_backup_would_end_is_refused() {
+    let memory = with_volume().await;
+    take(&memory, "monday", &["demo"]).await;
+    take(&memory, "own", &["demo"]).await;
+    let (snapshot, _) = memory.local().snapshots.named("monday").unwrap();
+    let request = isthmus_catalog::Request {
+        id: isthmus_catalog::RequestId {
+            client: 0xbb,
+            number: 1,
+        },
+        cause: isthmus_catalog::Cause {
+            who: "the backup jobs".to_owned(),
+            why: String::new(),
+            at_ms: 0,
+        },
+        command: Command::Snapshot(SnapshotCommand::Hold {
+            snapshot,
+            tag: "backup".to_owned(),
+        }),
+    };
+    _ = memory.catalog.lock().apply(&request);
+    for (name, status) in [("monday", StatusCode::CONFLICT), ("own", StatusCode::OK)] {
+        let path = isthmus_api::endpoints::hold_snapshot(name, &Default::default()).path;
+        let answer = post(
+            &memory,
+            &path,
+            "00000000000000aa-1",
+            json!({"tag": "backup"}),
+        )
+        .await;
+        assert_eq!(answer.0, status, "{answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_name_that_is_not_utf8_is_refused_with_a_code() {
+    let (_, error) = get(&with_volume().await, "/v1/snapshots/%ff").await;
+    assert_eq!(error["code"], "invalid");
 }

@@ -4,20 +4,34 @@ use super::names::snapshot_named;
 use crate::rejection::Rejection;
 use crate::work_owners;
 use isthmus_api::{ApiError, ChangeHold, Hold, SnapshotHolds};
-use isthmus_catalog::{Catalog, SnapshotCommand, SnapshotRecord};
+use isthmus_catalog::{
+    Catalog, ProtectionRecord, RepositoryRecord, SnapshotCommand, SnapshotRecord,
+};
 use isthmus_engine::SnapshotId;
 
 /// The snapshot, and the command that holds it.
 ///
 /// # Errors
-/// There is no such snapshot.
+/// There is no such snapshot, or the cluster itself ends the holds with this tag on it.
 pub fn hold(
     catalog: &Catalog,
     name: &str,
     tag: Option<String>,
 ) -> Result<(SnapshotId, SnapshotCommand), Rejection> {
-    let (snapshot, _) = snapshot_named(catalog, name)?;
+    let (snapshot, record) = snapshot_named(catalog, name)?;
     let tag = tag.unwrap_or_else(|| ChangeHold::USUAL_TAG.to_owned());
+    let mut points = catalog.far.protections.values().flat_map(|it| &it.points);
+    let is_reserved = match tag.as_str() {
+        RepositoryRecord::HOLD_TAG => record.is_for_backups(),
+        ProtectionRecord::HOLD_TAG => points.any(|it| it.snapshot == snapshot),
+        _ => catalog.export_with_tag(&tag).is_some(),
+    };
+    if is_reserved {
+        let error = ApiError::new(format!("snapshot {name} was not held")).because(format!(
+            "the cluster uses the tag {tag} itself, and would end the hold"
+        ));
+        return Err(Rejection::conflict(error.next("choose another tag")));
+    }
     Ok((snapshot, SnapshotCommand::Hold { snapshot, tag }))
 }
 

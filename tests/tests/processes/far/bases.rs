@@ -47,6 +47,8 @@ fn a_name_clash_is_reported_and_a_seed_or_a_lost_base_is_compared_instead_of_cop
         &refused(near, &format!("delete snapshot {}", newest.snapshot)),
         "protection",
     );
+    let hold = format!("hold snapshot {} --tag protection", newest.snapshot);
+    assert_says(&refused(near, &hold), "choose another tag");
     for point in until(near, |_| true).points {
         run(near, &format!("delete snapshot {} --force", point.snapshot));
     }
