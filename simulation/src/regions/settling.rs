@@ -52,21 +52,11 @@ pub async fn run(world: &Handle) {
     }
     sleep(LAST_READS).await;
     world.with(|it| it.saw(Sight::End)).await;
-    for end in 0..2 {
+    for (end, name) in ENDS.iter().enumerate() {
         let catalog = world.catalog(end).await;
-        if !catalog
-            .encode()
-            .is_ok_and(|it| Catalog::decode(&it).as_ref() == Ok(&catalog))
-        {
-            world
-                .violate(
-                    Rule::Cluster,
-                    format!(
-                        "{}: the catalog changes when it is stored and read",
-                        ENDS[end]
-                    ),
-                )
-                .await;
+        if !(catalog.encode()).is_ok_and(|it| Catalog::decode(&it).as_ref() == Ok(&catalog)) {
+            let what = format!("{name}: the catalog changes when it is stored and read");
+            world.violate(Rule::Cluster, what).await;
         }
     }
 }
