@@ -50,6 +50,7 @@ fn interrupt(pair: &mut Pair, bridge: &Bridge, seed: u8, fault: impl FnOnce(&mut
         (crossed() > BYTES * 3 / 4 && behind < BYTES * 2 / 5).then_some(())
     });
     assert!(pair.far.protection(NAME).unwrap().transfer.is_some());
+    let at_fault = crossed();
     fault(pair);
     pair.far
         .until_done(&["set", "peer", "near", "--limit", "none"], SOON);
@@ -62,8 +63,9 @@ fn interrupt(pair: &mut Pair, bridge: &Bridge, seed: u8, fault: impl FnOnce(&mut
                     .and_then(|it| Some(it.points.last()?.number))
     });
     sync_and_compare(&pair.near, &pair.far, &[DEMO]);
-    println!("{} bytes have crossed for {BYTES}", crossed());
-    assert!(crossed() < BYTES * 7 / 4, "{}", crossed());
+    // The data does not compress, so a new beginning would send more than this.
+    let rest = crossed() - at_fault;
+    assert!(rest < BYTES, "{rest} bytes have crossed after the fault");
 }
 
 fn start() -> (Pair, Bridge) {
