@@ -382,6 +382,7 @@ async fn a_holds_owner_is_stored_from_level_four_and_ignored_below() {
 #[tokio::test]
 async fn a_hold_that_the_next_backup_would_end_is_refused() {
     let memory = with_volume().await;
+    memory.catalog.lock().level = Level::THIRD;
     take(&memory, "monday", &["demo"]).await;
     take(&memory, "own", &["demo"]).await;
     let (snapshot, _) = memory.local().snapshots.named("monday").unwrap();
