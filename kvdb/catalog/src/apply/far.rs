@@ -15,6 +15,7 @@ mod transfers;
 use super::Outcome;
 use crate::answer::Refusal;
 use crate::command::{Cause, FarCommand, PeerCommand, ProtectionCommand};
+use crate::level::Level;
 use crate::record::Catalog;
 
 impl Catalog {
@@ -120,6 +121,10 @@ impl Catalog {
         for (name, record) in &self.far.protections.clone() {
             self.follow_cut(name, record, cause.at_ms);
             news.extend(self.follow_role(name, cause));
+        }
+        // A point's hold may have been the last one on a deleted volume, whose jobs end with it.
+        if self.level >= Level::FOURTH && !self.far.protections.is_empty() {
+            news.extend(self.follow_running_jobs(false, cause.at_ms));
         }
         (!news.is_empty()).then(|| news.join("; "))
     }

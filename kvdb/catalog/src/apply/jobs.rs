@@ -106,31 +106,7 @@ impl Catalog {
             self.jobs.last_id = self.jobs.last_id.saturating_add(Catalog::IDS_PASSED_OVER);
             self.release_all_export_holds();
         }
-        let mut news = Vec::new();
-        for (id, job) in self.jobs.running.clone() {
-            let outcome = match &job.kind {
-                JobKind::Export(_) => {
-                    is_forced.then(|| JobOutcome::Failed("a generation was forced".to_owned()))
-                }
-                JobKind::Evacuation(it) => self.follow_evacuation(id, &job, it, is_forced),
-                JobKind::Flatten { volume } => self.flatten_outcome(*volume, is_forced),
-                JobKind::Restore {
-                    intake: Some(_), ..
-                } => self.follow_intake(id, is_forced, request.cause.at_ms),
-                JobKind::Restore {
-                    volumes, since_ms, ..
-                } => self.follow_restore(&job, volumes, *since_ms),
-                JobKind::Repository(it) => {
-                    self.follow_repository_job((id, it), is_forced, request.cause.at_ms)
-                }
-            };
-            let Some(outcome) = outcome else { continue };
-            let what = self.end_job(id, outcome, request.cause.at_ms);
-            match self.end_transfer(id, request.cause.at_ms) {
-                true => _ = self.jobs.ended.pop_back(),
-                false => news.push(what),
-            }
-        }
+        let mut news = self.follow_running_jobs(is_forced, request.cause.at_ms);
         if is_forced {
             self.release_orphaned_bases(&mut String::new());
         }
@@ -164,6 +140,34 @@ impl Catalog {
             "{}; {news}",
             String::from_iter(kept.map(|it| it.1))
         ))
+    }
+
+    /// Ends those that are over. Returns the texts for the audit trail.
+    pub(super) fn follow_running_jobs(&mut self, is_forced: bool, at_ms: u64) -> Vec<String> {
+        let mut news = Vec::new();
+        for (id, job) in self.jobs.running.clone() {
+            let outcome = match &job.kind {
+                JobKind::Export(_) => {
+                    is_forced.then(|| JobOutcome::Failed("a generation was forced".to_owned()))
+                }
+                JobKind::Evacuation(it) => self.follow_evacuation(id, &job, it, is_forced),
+                JobKind::Flatten { volume } => self.flatten_outcome(*volume, is_forced),
+                JobKind::Restore {
+                    intake: Some(_), ..
+                } => self.follow_intake(id, is_forced, at_ms),
+                JobKind::Restore {
+                    volumes, since_ms, ..
+                } => self.follow_restore(&job, volumes, *since_ms),
+                JobKind::Repository(it) => self.follow_repository_job((id, it), is_forced, at_ms),
+            };
+            let Some(outcome) = outcome else { continue };
+            let what = self.end_job(id, outcome, at_ms);
+            match self.end_transfer(id, at_ms) {
+                true => _ = self.jobs.ended.pop_back(),
+                false => news.push(what),
+            }
+        }
+        news
     }
 
     pub(super) fn check_room_for_job(&self) -> Result<(), Refusal> {

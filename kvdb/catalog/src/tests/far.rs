@@ -59,18 +59,22 @@ fn point(number: u64) -> PointId {
     }
 }
 
+fn plan(keep_remote: u16) -> ProtectionPlan {
+    ProtectionPlan {
+        pace: Pace::Every { seconds: 1 },
+        time_zone: "UTC".to_owned(),
+        subjects: Subjects::Selected("app=db".to_owned()),
+        keep: 1,
+        keep_remote,
+        rpo_ms_max: None,
+    }
+}
+
 /// The peer is the source of `p`, and has this point.
 fn offer(number: u64, keep_remote: u16) -> Command {
     let state = ProtectionState {
         id: 1,
-        plan: ProtectionPlan {
-            pace: Pace::Every { seconds: 1 },
-            time_zone: "UTC".to_owned(),
-            subjects: Subjects::Selected("app=db".to_owned()),
-            keep: 1,
-            keep_remote,
-            rpo_ms_max: None,
-        },
+        plan: plan(keep_remote),
         standing: Standing {
             role: Role::Source,
             direction: Direction(vec![1]),
@@ -309,4 +313,39 @@ fn a_peer_can_not_use_up_the_numbers_of_points() {
     let mut cluster = Cluster::paired(PeerChange::default());
     cluster.receive_point(1, 1);
     cluster.refused(offer(u64::MAX, 1));
+}
+
+#[test]
+fn a_flatten_job_ends_when_the_last_point_of_its_deleted_clone_is_released() {
+    let (mut cluster, volume) = (Cluster::paired(PeerChange::default()), VolumeId(2));
+    cluster.catalog.level = Level::FOURTH;
+    cluster.done(create("demo"));
+    let base = cluster.snapshot("base", &[DEMO]);
+    cluster.done(clones::clone("clone", base, DEMO));
+    cluster.done(protection(ProtectionCommand::Create {
+        id: 1,
+        peer: "far".to_owned(),
+        plan: plan(1),
+        volumes: [volume].into(),
+    }));
+    let cut = |after: u64, volume| {
+        protection(ProtectionCommand::Cut {
+            after,
+            snapshot: format!("after-{after}"),
+            volumes: [volume].into(),
+            note: None,
+        })
+    };
+    cluster.done(cut(0, volume));
+    cluster.lead(volume);
+    cluster.say(Word::Cut, "after-0", volume);
+    cluster.done(Command::Job(JobCommand::Flatten { volume }));
+    let idle = Some(cluster.catalog.volumes[&volume].epoch);
+    cluster.done(Command::Volume(VolumeCommand::Delete { volume, idle }));
+    assert!(cluster.catalog.is_flattening(volume));
+
+    cluster.done(cut(1, DEMO));
+    cluster.cut_demo();
+    assert!(!cluster.catalog.volumes.contains_key(&volume));
+    assert!(!cluster.catalog.is_flattening(volume));
 }
