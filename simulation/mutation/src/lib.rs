@@ -290,11 +290,13 @@ pub enum Mutation {
     AbandonResumedJobs,
     /// A repository's check does not report the damage that it finds (I20).
     HideDamage,
+    /// A copy that was set aside keeps its new name after a failover to one of its points.
+    KeepSetAsideNames,
 }
 
 impl Mutation {
     /// The mistakes that need the workers, which run only in `simulation regions`.
-    pub const REGIONS: [Mutation; 18] = [
+    pub const REGIONS: [Mutation; 19] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -313,6 +315,7 @@ impl Mutation {
         Mutation::ImportOntoChangedBase,
         Mutation::AbandonResumedJobs,
         Mutation::HideDamage,
+        Mutation::KeepSetAsideNames,
     ];
 
     /// All that one cluster shows.

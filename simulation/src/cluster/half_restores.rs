@@ -32,6 +32,13 @@ impl Simulation {
             if let Some(cut) = cut.filter(|_| old.restore.is_some()) {
                 checker.begins(id, cut.position);
             }
+            let is_received =
+                |it: &Catalog| it.intake_of(id).is_some_and(|it| it.1.volumes[&id].is_done);
+            if is_received(after) && !is_received(before) {
+                // If the primary has died since its flush, the end is unknown, and this restore is not checked.
+                let end = self.log_end(id, volume).unwrap_or_default();
+                self.checkers.half_restores.ends(id, end);
+            }
             let is_open =
                 |it: &VolumeRecord| it.primary.is_some() && it.opened && !it.is_closed_by_restore();
             if is_open(volume)

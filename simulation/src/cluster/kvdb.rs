@@ -199,8 +199,8 @@ impl Simulation {
         // The checkers of `regions` know the content of a region's snapshots and restores.
         if !self.is_region() {
             self.follow_snapshots(before, after);
-            self.follow_half_restores(before, after);
         }
+        self.follow_half_restores(before, after);
         self.follow_rollbacks(before, after);
         self.follow_deletions(before, after);
         if !self.is_region() {

@@ -36,6 +36,8 @@ pub enum Rule {
     UndoContent,
     /// After a failover, the volumes equal the chosen point.
     FailoverContent,
+    /// After a failover, the volumes have the names that they had in the chosen point.
+    FailoverNames,
     /// After a relocation, the volumes have every acknowledged write.
     RelocationContent,
     /// After a relocation, the volumes have the policy that they had before.

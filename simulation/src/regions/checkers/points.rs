@@ -16,6 +16,8 @@ type Volume = (usize, VolumeId);
 pub struct Points {
     /// The images that were cut, by point and by their volume's id at that end.
     cut: BTreeMap<(PointId, VolumeId), Image>,
+    /// The names that their volumes had when they were sent.
+    names: BTreeMap<Image, String>,
     /// Those of them that the other end has received.
     pub arrived: Vec<Image>,
     /// For each copy, the volume that its data was first written to.
@@ -65,6 +67,7 @@ impl World {
         {
             for volume in commit.after.volumes_of_point(after, point) {
                 let cut = self.cut_for(commit, point, volume);
+                self.check_name(commit, volume, cut);
                 let content = cut.and_then(|it| self.checkers.images.get(&it));
                 (self.checkers.expectations).promise(
                     (commit.end, volume),
@@ -72,6 +75,25 @@ impl World {
                     (Rule::FailoverContent, Sight::Failover),
                 );
             }
+        }
+    }
+
+    /// Applications find their volumes by name, so a copy that was set aside must get its name back from the one that replaced it.
+    fn check_name(
+        &mut self,
+        Commit { end, after, .. }: Commit<'_>,
+        volume: VolumeId,
+        cut: Option<Image>,
+    ) {
+        let wanted = cut.and_then(|it| self.checkers.points.names.get(&it));
+        if let Some(wanted) = wanted
+            && after.volumes.named(wanted).is_none_or(|it| it.1.is_standby)
+        {
+            let what = format!(
+                "{}: {wanted} is opened as {}",
+                ENDS[end], after.volumes[&volume].name
+            );
+            self.violate(Rule::FailoverNames, what);
         }
     }
 
@@ -91,6 +113,11 @@ impl World {
         };
         let points = &mut self.checkers.points;
         points.arrived.push(cut);
+        if let Some((_, intake)) = commit.before.intake_of(copy.volume) {
+            points
+                .names
+                .insert(cut, intake.volumes[&copy.volume].name_in_source.clone());
+        }
         let has_own = (points.cut.values())
             .any(|it| (it.installation, it.volume) == (copy.installation, copy.volume));
         let (original, own) = (points.original(cut), points.original(copy));

@@ -449,7 +449,9 @@ impl Catalog {
             it.members
                 .extend(volumes.iter().map(|id| (*id, Membership::Current)));
         });
-        self.give_names_back(name);
+        if !Mutation::KeepSetAsideNames.is_on() {
+            self.give_names_back(name);
+        }
         let is_in_a_point = !record.has_own_writes
             && volumes
                 .iter()
