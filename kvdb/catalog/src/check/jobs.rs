@@ -1,5 +1,6 @@
 //! What holds of jobs.
 
+use crate::level::Level;
 use crate::record::{Catalog, JobKind, Jobs};
 
 impl Catalog {
@@ -23,6 +24,11 @@ impl Catalog {
                         && self.jobs.moving_off(it.node).map(|it| it.0) == Some(id),
                     "an evacuation is the only one of a member",
                 ),
+                // Version 0.3 leaves such a job until the next commit, so level 3 must too. The leader then ends it.
+                JobKind::Flatten { volume }
+                    if self.level < Level::FOURTH
+                        && !self.far.protections.is_empty()
+                        && self.was_deleted(*volume) => {}
                 JobKind::Flatten { volume } => rule(
                     (self.volumes.get(volume)).is_some_and(|it| it.origin.is_some())
                         && self.jobs.flatten_of(*volume).map(|it| it.0) == Some(id),

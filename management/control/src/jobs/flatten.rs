@@ -87,6 +87,15 @@ pub(super) fn survey(
 ) -> Survey {
     let mut survey = Survey::unchanged(record);
     let Some(volume) = catalog.volumes.get(&id) else {
+        let (fence, failure) = (
+            record.fence,
+            Some("the volume was deleted meanwhile".to_owned()),
+        );
+        survey.steps.push(JobCommand::End {
+            job,
+            fence,
+            failure,
+        });
         return survey;
     };
     let each = awaited(catalog, reports, id).filter_map(|(_, said)| said?.flattening);

@@ -183,3 +183,27 @@ fn a_job_waits_for_every_member_and_gives_up_before_a_disk_is_full() {
     assert_eq!(run::<Runner>(&mut catalog, &reports, 1), [0; 0]);
     assert_eq!(catalog.volumes[&CLONE].origin, None);
 }
+
+#[test]
+fn the_leader_ends_a_flatten_job_whose_clone_is_gone() {
+    let mut catalog = chain(1);
+    apply(
+        &mut catalog,
+        1000,
+        Command::Job(JobCommand::Flatten { volume: CLONE }),
+    );
+    let others = catalog.volumes.iter().filter(|it| *it.0 != CLONE);
+    catalog.volumes = others.map(|(id, it)| (*id, it.clone())).collect();
+    let (id, job) = catalog.jobs.running().next().unwrap();
+    let steps = Runner::survey(&catalog, &sound(&catalog), id, job).steps;
+    assert!(
+        matches!(
+            steps[..],
+            [JobCommand::End {
+                failure: Some(_),
+                ..
+            }]
+        ),
+        "{steps:?}"
+    );
+}
