@@ -3,8 +3,9 @@
 use super::frame::{DATA_BYTES_MAX, Record};
 use super::send;
 use crate::volume::{Image, Target, VolumeError};
-use bytes::Bytes;
 use futures_util::TryStreamExt;
+use std::collections::VecDeque;
+use std::ops::Range;
 
 /// Writes records to a volume, in the stream's order.
 pub struct Receiver<T> {
@@ -62,7 +63,7 @@ impl<T: Target> Receiver<T> {
 }
 
 /// Whether an image has the same content as the older one with the id `base`. A range that was written counts only if its data differs,
-/// so a volume that was restored to its base is equal to it. `progress` is called for each range that is compared.
+/// so a volume that was restored to its base is equal to it. Empty space is not read. `progress` is called for each range that is compared.
 ///
 /// # Errors
 /// One of them can't be read.
@@ -72,26 +73,65 @@ pub async fn is_unchanged<I: Image>(
     mut progress: impl FnMut(),
 ) -> Result<bool, VolumeError> {
     let mut records = send::records(image, Some(base), 0);
+    let mut allocated = Allocated {
+        image: older,
+        ranges: VecDeque::new(),
+        next: Some(0),
+    };
+    let is_zero = |data: &[u8]| data.iter().all(|it| *it == 0);
     while let Some(record) = records.try_next().await? {
-        let (offset, length) = record.range();
+        let (mut offset, length) = record.range();
         // The volume may have grown since.
         let end = (offset + length).min(older.bytes()).max(offset);
-        let data = match record {
-            Record::Data { data, .. } => data,
-            Record::Zero { .. } | Record::Mark(_) => Bytes::new(),
-        };
-        let (within, beyond) = data.split_at(data.len().min((end - offset) as usize));
-        let is_zero = |data: &[u8]| data.iter().all(|it| *it == 0);
-        for at in (offset..end).step_by(DATA_BYTES_MAX as usize) {
-            let old = older.read(at, DATA_BYTES_MAX.min(end - at)).await?;
-            if !(old == within || (within.is_empty() && is_zero(&old))) {
+        if let Record::Data { data, .. } = record {
+            let (within, beyond) = data.split_at((end - offset) as usize);
+            if !is_zero(beyond)
+                || (end > offset && older.read(offset, end - offset).await? != within)
+            {
                 return Ok(false);
             }
-            progress();
+        } else {
+            while let Some(data) = allocated.first_in(offset..end).await? {
+                offset = data.end.min(data.start + DATA_BYTES_MAX);
+                if !is_zero(&older.read(data.start, offset - data.start).await?) {
+                    return Ok(false);
+                }
+                progress();
+            }
         }
-        if !is_zero(beyond) {
-            return Ok(false);
-        }
+        progress();
     }
     Ok(true)
+}
+
+/// Finds an image's data, for ranges that are asked in ascending order.
+struct Allocated<'a, I> {
+    image: &'a I,
+    /// The rest of the last page.
+    ranges: VecDeque<Range<u64>>,
+    /// Where the next page begins.
+    next: Option<u64>,
+}
+
+impl<I: Image> Allocated<'_, I> {
+    async fn first_in(&mut self, wanted: Range<u64>) -> Result<Option<Range<u64>>, VolumeError> {
+        while !wanted.is_empty() {
+            match (self.ranges.front(), self.next) {
+                (Some(it), _) if it.end <= wanted.start => _ = self.ranges.pop_front(),
+                (Some(it), _) if it.start < wanted.end => {
+                    return Ok(Some(it.start.max(wanted.start)..it.end.min(wanted.end)));
+                }
+                (None, Some(next)) if next < wanted.end => {
+                    let page = send::page(self.image, None, next.max(wanted.start)).await?;
+                    let data = page.ranges.iter().filter(|it| !it.is_zero);
+                    (self.ranges, self.next) = (
+                        data.map(|it| it.offset..it.offset + it.length).collect(),
+                        page.next,
+                    );
+                }
+                _ => break,
+            }
+        }
+        Ok(None)
+    }
 }

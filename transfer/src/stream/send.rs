@@ -60,25 +60,35 @@ fn pages<I: Image>(
     base: Option<u64>,
     offset: u64,
 ) -> BoxStream<'_, Result<Changes, VolumeError>> {
-    let page = move |offset: Option<u64>| async move {
+    let step = move |offset: Option<u64>| async move {
         let Some(offset) = offset else {
             return Ok(None);
         };
-        let page = image.changes(base, offset).await?;
-        // The list may come from a peer, and the encoder asserts its order.
-        let end = page.ranges.iter().try_fold(offset, |end, it| {
-            (it.offset.checked_add(it.length)).filter(|_| it.offset >= end)
-        });
-        let limit = page.next.unwrap_or(image.bytes());
-        if end.is_none_or(|end| end > limit) || limit > image.bytes() || page.next == Some(offset) {
-            return Err(VolumeError::Failed(format!(
-                "the list of changes at offset {offset} is out of order"
-            )));
-        }
+        let page = page(image, base, offset).await?;
         let next = page.next;
         Ok(Some((page, next)))
     };
-    stream::try_unfold(Some(offset), page).boxed()
+    stream::try_unfold(Some(offset), step).boxed()
+}
+
+/// One page of changes, checked.
+pub(super) async fn page<I: Image>(
+    image: &I,
+    base: Option<u64>,
+    offset: u64,
+) -> Result<Changes, VolumeError> {
+    let page = image.changes(base, offset).await?;
+    // The list may come from a peer, and the encoder asserts its order.
+    let end = page.ranges.iter().try_fold(offset, |end, it| {
+        (it.offset.checked_add(it.length)).filter(|_| it.offset >= end)
+    });
+    let limit = page.next.unwrap_or(image.bytes());
+    if end.is_none_or(|end| end > limit) || limit > image.bytes() || page.next == Some(offset) {
+        return Err(VolumeError::Failed(format!(
+            "the list of changes at offset {offset} is out of order"
+        )));
+    }
+    Ok(page)
 }
 
 fn pieces(change: Change) -> impl Iterator<Item = Change> {

@@ -288,3 +288,33 @@ fn a_volume_is_unchanged_if_its_content_is_that_of_the_base() {
         assert!(!is_equal(&now, &[1, 0, 2]), "{now:?}");
     }
 }
+
+#[test]
+fn a_trim_is_compared_without_reading_empty_space() {
+    struct NoHoles(Blocks);
+    impl Image for NoHoles {
+        fn bytes(&self) -> u64 {
+            self.0.bytes()
+        }
+
+        async fn changes(&self, base: Option<u64>, offset: u64) -> Result<Changes, VolumeError> {
+            self.0.changes(base, offset).await
+        }
+
+        async fn read(&self, offset: u64, length: u64) -> Result<Bytes, VolumeError> {
+            let data = self.0.read(offset, length).await?;
+            assert!(!data.contains(&0), "empty space was read at {offset}");
+            Ok(data)
+        }
+    }
+    let trimmed = NoHoles(Blocks::of(&[0; 1000], &[9; 1000]));
+    for data in [None, Some(0), Some(299), Some(300), Some(999)] {
+        let older = Vec::from_iter((0..1000).map(|it| u8::from(Some(it) == data)));
+        let is_equal = ready(is_unchanged(
+            &trimmed,
+            (1, &NoHoles(Blocks::of(&older, &[]))),
+            || (),
+        ));
+        assert_eq!(is_equal, data.is_none(), "{data:?}");
+    }
+}
