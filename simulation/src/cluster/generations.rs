@@ -164,7 +164,13 @@ impl Simulation {
             (None, _) if self.schedule.now() < self.generations.patience_ends => None,
             (None, Some((_, _, node))) => plan(node, true),
             (None, None) => self.nobody_has_it(volume, record).then(|| {
-                self.detach_all(volume, record);
+                // Its clones are lost with it. A region may have some that were never opened, and so are not in doubt themselves.
+                let catalog = &facts.whole_catalog;
+                let mut lost = catalog.with_clones(volume).into_iter();
+                let volume = lost
+                    .find(|it| self.is_region() && !catalog.is_deleted(*it))
+                    .unwrap_or(volume);
+                self.detach_all(volume, &catalog.volumes[&volume]);
                 Command::Volume(VolumeCommand::Delete { volume, idle: None })
             }),
             (safe, _) => safe,
