@@ -118,9 +118,10 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             Get::Credentials(wanted) => credentials::get(&client, &wanted),
             Get::Applications(_) => unreachable!("it went to Kubernetes"),
         },
-        Command::Applications(command) => match command.schedule() {
-            Some((wanted, suspends)) => schedules::switch(&client, wanted, suspends),
-            None => unreachable!("it went to Kubernetes"),
+        Command::Applications(command) => match (command.schedule(), command.protection()) {
+            (Some((wanted, suspends)), _) => schedules::switch(&client, wanted, suspends),
+            (_, Some((wanted, suspends))) => protections::switch(&client, wanted, suspends),
+            (None, None) => unreachable!("it went to Kubernetes"),
         },
         Command::Activate {
             what: Activate::Migrations(_) | Activate::ApplicationRestore(_),

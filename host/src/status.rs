@@ -123,6 +123,8 @@ pub struct ImageStatus {
     pub is_whole: bool,
     /// As last measured.
     pub sizes: Option<Sizes>,
+    /// The last bad block that a read or the scrub has met in it, until that block is read successfully.
+    pub bad_block: Option<u64>,
 }
 
 /// What a replica held before its resync began.

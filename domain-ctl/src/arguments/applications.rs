@@ -39,13 +39,13 @@ pub enum Command {
         #[command(subcommand)]
         what: Generate,
     },
-    /// Suspend a schedule of snapshots, backups or migrations
+    /// Suspend a protection, or a schedule of snapshots, backups or migrations
     Suspend {
         /// What to suspend.
         #[command(subcommand)]
         what: Suspend,
     },
-    /// Let a suspended schedule run again
+    /// Let a suspended protection or schedule run again
     Resume {
         /// What to resume.
         #[command(subcommand)]
@@ -62,6 +62,19 @@ impl Command {
             } => Some((it, true)),
             Command::Resume {
                 what: Resume::Schedule(it),
+            } => Some((it, false)),
+            _ => None,
+        }
+    }
+
+    /// The same for a protection.
+    pub fn protection(&self) -> Option<(&super::protections::NamedProtection, bool)> {
+        match self {
+            Command::Suspend {
+                what: Suspend::Protection(it),
+            } => Some((it, true)),
+            Command::Resume {
+                what: Resume::Protection(it),
             } => Some((it, false)),
             _ => None,
         }
@@ -198,6 +211,12 @@ pub enum Suspend {
         after_help = "Example:\n  domain-ctl suspend schedule nightly"
     )]
     Schedule(super::NamedSchedule),
+    /// A protection, at either end: no point is cut, sent or deleted until it is resumed; a running transfer finishes
+    #[command(
+        alias = "protections",
+        after_help = "Example:\n  domain-ctl suspend protection shop"
+    )]
+    Protection(super::protections::NamedProtection),
     /// Migration schedules
     #[command(name = "migrationschedules", visible_alias = "migrationschedule")]
     #[command(
@@ -224,6 +243,12 @@ pub enum Resume {
         after_help = "Example:\n  domain-ctl resume schedule nightly"
     )]
     Schedule(super::NamedSchedule),
+    /// A protection, at the end that suspended it
+    #[command(
+        alias = "protections",
+        after_help = "Example:\n  domain-ctl resume protection shop"
+    )]
+    Protection(super::protections::NamedProtection),
     /// Migration schedules
     #[command(name = "migrationschedules", visible_alias = "migrationschedule")]
     #[command(

@@ -10,7 +10,7 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("when").required(true)), group(ArgGroup::new("which").required(true)))]
 #[command(
-    after_help = "Examples:\n  domain-ctl create protection shop --peer america --volume db --volume wal --every 30s\n  domain-ctl create protection files --peer america --selector app=files --cron '0 * * * *' --keep 12 --keep-remote 48\nEach point is one snapshot over all its volumes. The protection and its volumes appear at the peer under the same names."
+    after_help = "Examples:\n  domain-ctl create protection shop --peer america --volume db --volume wal --every 30s --keep-hourly 24 --keep-daily 7\n  domain-ctl create protection files --peer america --selector app=files --cron '0 * * * *' --keep 12 --keep-remote 48\nEach point is one snapshot over all its volumes. The protection and its volumes appear at the peer under the same names."
 )]
 pub struct CreateProtection {
     /// 1 to 46 characters from a-z 0-9 . _ -; its snapshots are called NAME-DATE-TIME
@@ -26,7 +26,7 @@ pub struct CreateProtection {
 /// A protection's settings to change.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  domain-ctl set protection shop --every 10s --rpo 1m\n  domain-ctl set protection shop --volume db,wal,logs\nRun it at the source. --volume replaces the whole list."
+    after_help = "Examples:\n  domain-ctl set protection shop --every 10s --rpo 1m\n  domain-ctl set protection shop --volume db,wal,logs\nRun it at the source; --keep-hourly to --keep-monthly also work at the receiver. --volume replaces the whole list."
 )]
 pub struct SetProtection {
     /// The protection's name
@@ -51,7 +51,7 @@ pub struct ProtectionSettings {
     /// Cut a point at these minutes, hours, days, months and weekdays, e.g. '30 2 * * mon-fri'
     #[arg(long, value_name = "EXPRESSION", group = "when")]
     cron: Option<String>,
-    /// The time zone for --cron, e.g. Europe/Berlin; a new protection uses UTC
+    /// The time zone for --cron and the keep rules, e.g. Europe/Berlin; a new protection uses UTC
     #[arg(long, alias = "timezone", value_name = "ZONE")]
     time_zone: Option<String>,
     /// Keep the last N points at the source; a new protection keeps 2
@@ -60,6 +60,18 @@ pub struct ProtectionSettings {
     /// Keep the last N points at the receiver; a new protection keeps 24
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     keep_remote: Option<u16>,
+    /// At the receiver, also keep the newest point of each of the last N hours that have one
+    #[arg(long, alias = "keep-remote-hourly", value_name = "N", value_parser = value_parser!(u16).range(..=256))]
+    keep_hourly: Option<u16>,
+    /// At the receiver, also keep the newest point of each of the last N days that have one
+    #[arg(long, alias = "keep-remote-daily", value_name = "N", value_parser = value_parser!(u16).range(..=256))]
+    keep_daily: Option<u16>,
+    /// At the receiver, also keep the newest point of each of the last N weeks that have one
+    #[arg(long, alias = "keep-remote-weekly", value_name = "N", value_parser = value_parser!(u16).range(..=256))]
+    keep_weekly: Option<u16>,
+    /// At the receiver, also keep the newest point of each of the last N months that have one
+    #[arg(long, alias = "keep-remote-monthly", value_name = "N", value_parser = value_parser!(u16).range(..=256))]
+    keep_monthly: Option<u16>,
     /// Warn if the receiver's newest point is older than this; a new protection uses twice the interval, and at least 1m
     #[arg(long, value_name = "TIME", value_parser = lifetime_seconds)]
     rpo: Option<u64>,
@@ -79,10 +91,24 @@ impl ProtectionSettings {
             selector: (!self.selector.is_empty()).then(|| self.selector.join(",")),
             keep: self.keep,
             keep_remote: self.keep_remote,
+            keep_hourly: self.keep_hourly,
+            keep_daily: self.keep_daily,
+            keep_weekly: self.keep_weekly,
+            keep_monthly: self.keep_monthly,
             rpo_target_seconds: self.rpo,
         };
         (plan, self.reason)
     }
+}
+
+/// A protection to suspend or resume.
+#[derive(Debug, Args)]
+pub struct NamedProtection {
+    /// The protection's name
+    pub name: String,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
 }
 
 /// A protection to delete.
@@ -105,11 +131,14 @@ pub struct DeleteProtection {
 /// A protection whose roles are to swap.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  domain-ctl relocate protection shop\n  domain-ctl relocate protection shop --cancel\nRun it at either end. The source closes its clients and sends a last point; then the other end serves."
+    after_help = "Examples:\n  domain-ctl relocate protection shop --to america\n  domain-ctl relocate protection shop --cancel\nRun it at either end. The source closes its clients and sends a last point; then the other end serves."
 )]
 pub struct RelocateProtection {
     /// The protection's name
     pub name: String,
+    /// The end that is to serve: the peer's name, or this cluster's name or `here`; safe to repeat
+    #[arg(long, value_name = "CLUSTER", conflicts_with = "cancel")]
+    pub to: Option<String>,
     /// Also detach and unpublish the volumes at the source
     #[arg(long)]
     pub force: bool,
@@ -151,7 +180,7 @@ pub enum Failover {
     Protection {
         /// The protection's name
         name: String,
-        /// A point's number or snapshot, or the newest point up to a time: 14:59:57 or '2027-01-31 17:00' (UTC), or 6h (ago)
+        /// A point's number or snapshot, or the newest point up to a time: 14:59:57 or '2027-01-31 17:00' (UTC), or 6h (ago); `present` keeps the volumes as they are
         #[arg(long, value_name = "POINT")]
         to_point: Option<String>,
         /// How.

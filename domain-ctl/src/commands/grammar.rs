@@ -64,7 +64,9 @@ impl CommandLine {
             Command::Get { what } => matches!(what, Get::Applications(_)),
             Command::Create { what } => matches!(what, Create::Applications(_)),
             Command::Delete { what } => matches!(what, Delete::Applications(_)),
-            Command::Applications(command) => command.schedule().is_none(),
+            Command::Applications(command) => {
+                command.schedule().is_none() && command.protection().is_none()
+            }
             Command::Activate { .. } | Command::Deactivate { .. } => true,
             _ => false,
         }

@@ -15,7 +15,9 @@ pub use verification::verify;
 use super::listing::Kind;
 use super::{schedules, several, some_of};
 use crate::arguments::Wanted;
-use crate::arguments::protections::{self, DeleteProtection, SetProtection, Synchronize};
+use crate::arguments::protections::{
+    self, DeleteProtection, NamedProtection, SetProtection, Synchronize,
+};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::output;
@@ -111,6 +113,24 @@ pub fn change(
     ))?;
     output::print(&changed, |_| {
         format!("Protection {name} changed successfully\n")
+    })
+}
+
+/// `suspend protection NAME` and `resume protection NAME`.
+pub fn switch(client: &Client, wanted: &NamedProtection, suspends: bool) -> Result<(), Failure> {
+    let (name, reason) = (&wanted.name, wanted.reason.clone());
+    let body = ProtectionRequest { reason };
+    let (request, done) = match suspends {
+        true => (endpoints::suspend_protection(name, &body), "suspended"),
+        false => (endpoints::resume_protection(name, &body), "resumed"),
+    };
+    output::print(&client.call(&request)?, |it| {
+        let rest = if it.suspended && !suspends {
+            "; the peer has suspended it too"
+        } else {
+            ""
+        };
+        format!("Protection {name} {done} successfully{rest}\n")
     })
 }
 

@@ -154,6 +154,7 @@ impl<R> Replica<R> {
             snapshot: image.snapshot,
             is_whole: self.is_whole(image),
             sizes: self.images.sizes.of(image.snapshot),
+            bad_block: self.images.repairs.last_bad.get(&image.snapshot).copied(),
         });
         ImagesStatus {
             held: held.collect(),

@@ -9,6 +9,7 @@ mod attachment;
 mod audit;
 mod cluster;
 mod domain;
+mod identity;
 mod intake;
 mod job;
 mod jobs;
@@ -16,6 +17,7 @@ mod node;
 mod ownership;
 mod peer;
 mod protection;
+mod protection_details;
 mod replica;
 mod repository;
 mod restore;
@@ -40,6 +42,7 @@ pub use domain::{
     DomainRecord, DomainRole, DomainState, DomainUpdate, FailoverReport, FailoverVolume,
     UpdateAction, UpdateStatus,
 };
+pub use identity::VolumeIdentity;
 pub use intake::{
     Destination, Intake, IntakePlan, IntakeSource, IntakeVolume, NewVolume, PlannedVolume,
     Provenance,
@@ -55,6 +58,9 @@ pub use peer::{Contact, Far, Invitation, Pairing, PeerChange, PeerLimit, PeerRec
 pub use protection::{
     Announcement, Membership, PointId, PointRecord, ProtectionPlan, ProtectionRecord,
     ProtectionState, RelocationRequest, TransferFigures, TransferRecord,
+};
+pub use protection_details::{
+    Arrival, CopySettings, Flaw, PeerDetails, ProtectionDetails, ProtectionOptions,
 };
 pub use replica::{Committed, Holding, Holdings, Loss, LossCause, Mark};
 pub use repository::{

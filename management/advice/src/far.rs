@@ -1,6 +1,7 @@
 //! Far copies (decision 74): [`wire`] (what peers send each other), [`plan`] (an operator's settings), [`transfer`] (what a point consists
-//! of, and where it goes), [`roles`] (failover and reverse), [`view`] and `problems` (what people see).
+//! of, and where it goes), `matching` (which copy is a volume's), [`roles`] (their changes), [`view`] and `problems` (what people see).
 
+mod matching;
 pub mod plan;
 mod problems;
 pub mod roles;

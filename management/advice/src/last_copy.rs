@@ -83,7 +83,19 @@ pub fn rewrite(facts: &Facts, volume: VolumeId) -> Option<Remedy> {
 pub fn missing_snapshot(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<&str> {
     let id = SnapshotId(facts.runtime(node, volume)?.images?.missing_snapshot?);
     let snapshot = facts.catalog.snapshots.get(&id)?;
-    let is_due = facts.now_ms.abs_diff(snapshot.created_ms) >= SNAPSHOT_GRACE_MS;
+    // A received point has the time of its data.
+    let mut points = facts
+        .catalog
+        .protection_of(volume)
+        .into_iter()
+        .flat_map(|it| &it.1.points);
+    let received_ms = points
+        .find(|it| it.snapshot == id)
+        .and_then(|it| it.received_ms);
+    let is_due = facts
+        .now_ms
+        .abs_diff(received_ms.unwrap_or(snapshot.created_ms))
+        >= SNAPSHOT_GRACE_MS;
     (is_due && !snapshot.is_deleted && is_member(facts, node, volume)).then_some(&snapshot.name)
 }
 

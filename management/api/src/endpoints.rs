@@ -239,6 +239,10 @@ endpoints! {
     delete_protection: Admin DELETE "/v1/protections/{name}" (name: PROTECTION) query(DeleteProtectionQuery) => ProtectionDeleted [200 "Done"];
     /// Cuts a point now, at the source
     sync_protection: Operator POST "/v1/protections/{name}/sync" (name: PROTECTION) body(ProtectionRequest) => SyncBegun [202 "Started"];
+    /// Stops new points, transfers and deletions by the keep rules, at both ends
+    suspend_protection: Admin POST "/v1/protections/{name}/suspend" (name: PROTECTION) body(ProtectionRequest) => Protection [200 "Done"];
+    /// Resumes a protection that was suspended at this end
+    resume_protection: Admin POST "/v1/protections/{name}/resume" (name: PROTECTION) body(ProtectionRequest) => Protection [200 "Done"];
     /// Makes this cluster the source without the peer's help; writes after the point are lost here
     fail_over_protection: Admin POST "/v1/protections/{name}/failover" (name: PROTECTION) body(FailOverProtection)
         => RoleChange [200 "Started, or a dry run"];

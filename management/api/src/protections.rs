@@ -50,6 +50,12 @@ pub struct Protection {
     pub relocation_requested: bool,
     /// The snapshot that keeps writes which only this cluster had.
     pub kept_snapshot: Option<String>,
+    /// Whether either end has suspended it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suspended: bool,
+    /// The safeguards that an end lacks until it is upgraded, in sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// What is wrong, worst first; empty if nothing is.
     pub problems: Vec<ProtectionProblem>,
 }
@@ -63,7 +69,7 @@ pub struct ProtectionPlan {
     pub every_seconds: Option<u64>,
     /// A point is due when the zone's wall clock matches this minute, hour, day, month and weekday.
     pub cron: Option<String>,
-    /// The IANA name of the time zone for `cron`; UTC by default.
+    /// The IANA name of the time zone for `cron` and the keep rules; UTC by default.
     pub time_zone: Option<String>,
     /// The names of its volumes. Give either these or `selector`.
     pub volumes: Vec<String>,
@@ -73,6 +79,18 @@ pub struct ProtectionPlan {
     pub keep: Option<u16>,
     /// The points that the receiver keeps, 1 to 256; 24 by default.
     pub keep_remote: Option<u16>,
+    /// The receiver also keeps the newest point of each of so many hours; 0 ends this rule. Either end can set it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_hourly: Option<u16>,
+    /// The receiver also keeps the newest point of each of so many days; 0 ends this rule. Either end can set it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_daily: Option<u16>,
+    /// The receiver also keeps the newest point of each of so many weeks; 0 ends this rule. Either end can set it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_weekly: Option<u16>,
+    /// The receiver also keeps the newest point of each of so many months; 0 ends this rule. Either end can set it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_monthly: Option<u16>,
     /// The highest RPO that draws no warning. By default twice the time between points, and at least a minute.
     pub rpo_target_seconds: Option<u64>,
 }
@@ -110,6 +128,9 @@ pub struct ProtectionPoint {
     pub volumes: u32,
     /// When it arrived, in ms since 1970; null if it was cut here.
     pub received_ms: Option<u64>,
+    /// Why it is not usable; absent if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flaw: Option<String>,
 }
 
 /// Names a point at either end.
@@ -237,7 +258,8 @@ pub struct SyncBegun {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct FailOverProtection {
-    /// The number of the point to go back to. By default the newest; a superseded source keeps its present content.
+    /// The number of the point to go back to. By default the newest usable one. With 0, and by default at a superseded source, the
+    /// volumes keep their present content.
     pub point: Option<u64>,
     /// Only say what would happen.
     pub dry_run: bool,
@@ -254,6 +276,9 @@ pub struct RelocateProtection {
     pub force: bool,
     /// Call off a relocation whose source still has its role.
     pub cancel: bool,
+    /// The end that is to serve: the peer's name, or this cluster's name or `here`. If it serves already, nothing changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
 }

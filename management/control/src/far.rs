@@ -1,10 +1,15 @@
-//! The leader cuts each protection's points when they are due (decision 74). The catalog does the rest: it keeps and deletes them.
+//! The leader cuts each protection's points when they are due (decision 74). It also deletes the surplus ones (`pruning`), and cancels
+//! relocations that can't finish (`relocations`).
+
+mod pruning;
+mod relocations;
 
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::schedules::calendar::{Calendar, run_name};
+use crate::schedules::readers::Readers;
 use isthmus_catalog::{
-    Catalog, Command, FarCommand, Pace, PeerRecord, PointId, ProtectionCommand, ProtectionRecord,
-    Role, Subjects,
+    Catalog, Command, FarCommand, Level, Pace, PeerRecord, PointId, ProtectionCommand,
+    ProtectionRecord, Role, Subjects,
 };
 use isthmus_engine::{Time, VolumeId};
 use isthmus_notation::Selector;
@@ -23,18 +28,23 @@ const SKEW_MS: u64 = 60_000;
 pub struct Points {
     /// When a point was last asked for, by protection.
     tried: BTreeMap<String, Time>,
+    readers: Readers,
+    pruner: pruning::Pruner,
+    relocations: relocations::Watch,
 }
 
 impl Controller for Points {
     fn needs(&self, catalog: &Catalog) -> Option<Detail> {
         let mut all = catalog.far.protections.values();
-        all.any(|it| it.standing.role.sends())
+        all.any(|it| it.standing.role.sends() || catalog.level >= Level::FOURTH)
             .then_some(Detail::Nodes)
     }
 
     fn look(&mut self, view: &View<'_>) -> Findings {
         let (catalog, mut findings) = (view.catalog, Findings::again_after(PERIOD));
         self.tried.retain(|_, at| view.now.since(*at) < RETRY_PAUSE);
+        self.readers.hear(view);
+        let mut commands = self.relocations.cancel_stuck(view);
         for (name, record) in &catalog.far.protections {
             if !record.standing.role.sends()
                 || record.is_doubted
@@ -46,11 +56,22 @@ impl Controller for Points {
             let is_due = next_ms(catalog, record, view.now_ms).is_some_and(|it| it <= view.now_ms);
             let command = match full_disk(view, record) {
                 // A relocation needs its points.
-                Some(why) if record.serves() => ProtectionCommand::Yield(why),
+                Some(why) if record.serves() && self.may_yield(catalog, record) => {
+                    ProtectionCommand::Yield(why)
+                }
+                Some(why) if record.serves() => {
+                    ProtectionCommand::Problem(format!("no points are cut, because {why}"))
+                }
                 _ if is_due => cut(catalog, name, record, view.now_ms),
                 _ => continue,
             };
             self.tried.insert(name.clone(), view.now);
+            commands.push((name, command));
+        }
+        for (name, command) in commands
+            .into_iter()
+            .chain(self.pruner.prune(view, &self.readers))
+        {
             let command = Command::Far(Box::new(FarCommand::Protection(name.clone(), command)));
             findings
                 .commands
@@ -60,10 +81,20 @@ impl Controller for Points {
     }
 }
 
+impl Points {
+    /// Not under a reader. Below level 4, the catalog would delete the received points too (I22).
+    fn may_yield(&self, catalog: &Catalog, record: &ProtectionRecord) -> bool {
+        catalog.points(record).all(|it| match it.received_ms {
+            Some(_) => catalog.level >= Level::FOURTH,
+            None => !self.readers.read(it.snapshot),
+        })
+    }
+}
+
 /// When the source's next point is due; it may be in the past.
 #[must_use]
 pub fn next_ms(catalog: &Catalog, record: &ProtectionRecord, now_ms: u64) -> Option<u64> {
-    let newest = catalog.points(record).next_back().map(|it| it.id);
+    let newest = catalog.present_points(record).next_back().map(|it| it.id);
     let theirs = record.heard.as_ref().and_then(|it| it.newest);
     // The receiver takes only a higher number than its own.
     let is_behind = |it: PointId| {
@@ -71,6 +102,7 @@ pub fn next_ms(catalog: &Catalog, record: &ProtectionRecord, now_ms: u64) -> Opt
             || theirs.is_some_and(|theirs| theirs != it && theirs.number >= it.number)
     };
     match (record.standing.role, newest.filter(|it| !is_behind(*it))) {
+        (Role::Source, _) if record.is_suspended() => None,
         (Role::Source | Role::Relocating { .. }, None) => Some(now_ms),
         (Role::Source, Some(newest)) if newest.at_ms > now_ms.saturating_add(SKEW_MS) => {
             Some(now_ms)

@@ -12,7 +12,7 @@
 pub mod budget;
 pub mod calendar;
 mod cron;
-mod readers;
+pub(crate) mod readers;
 pub mod retention;
 pub mod scheduler;
 pub mod subjects;

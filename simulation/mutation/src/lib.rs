@@ -292,11 +292,31 @@ pub enum Mutation {
     HideDamage,
     /// A copy that was set aside keeps its new name after a failover to one of its points.
     KeepSetAsideNames,
+    /// A point goes into the copy that has its volume's name (I21).
+    MatchCopiesByName,
+    /// A source that is short of space also deletes the points that it has received (I22).
+    YieldReceivedPoints,
+    /// A point counts as usable whatever its replicas report (I20).
+    TrustLostPoints,
+    /// A received point is dated by the source's clock (I20).
+    TrustSourceClock,
+    /// A node that can't reach the peer asks no other node to try.
+    AskFromOneNode,
+    /// A relocation begins and goes on although transfers fail (I23).
+    RelocateUnchecked,
+    /// A copy keeps the policy that it was created with.
+    KeepOldPolicy,
+    /// A copy that is larger than its original is set aside, and copied again.
+    CopyGrownVolumes,
+    /// The keep rules delete a point that a client is reading.
+    PruneReadPoints,
+    /// A snapshot or backup of a far copy is dated by the time at which it was taken (I20).
+    DateCopiesAsNew,
 }
 
 impl Mutation {
     /// The mistakes that need the workers, which run only in `simulation regions`.
-    pub const REGIONS: [Mutation; 19] = [
+    pub const REGIONS: [Mutation; 29] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -316,6 +336,16 @@ impl Mutation {
         Mutation::AbandonResumedJobs,
         Mutation::HideDamage,
         Mutation::KeepSetAsideNames,
+        Mutation::MatchCopiesByName,
+        Mutation::YieldReceivedPoints,
+        Mutation::TrustLostPoints,
+        Mutation::TrustSourceClock,
+        Mutation::AskFromOneNode,
+        Mutation::RelocateUnchecked,
+        Mutation::KeepOldPolicy,
+        Mutation::CopyGrownVolumes,
+        Mutation::PruneReadPoints,
+        Mutation::DateCopiesAsNew,
     ];
 
     /// All that one cluster shows.

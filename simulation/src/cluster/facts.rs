@@ -57,6 +57,7 @@ impl Simulation {
                 snapshot: image.snapshot,
                 is_whole: image.is_whole,
                 sizes: None,
+                bad_offset: None,
             });
             (node.id, images.collect())
         });

@@ -15,7 +15,9 @@ pub use status::watch;
 
 use super::world::{ENDS, PROTECTION, World};
 use clap::ValueEnum;
-use isthmus_catalog::{Catalog, JobId, JobOutcome, JobStage, ProtectionRecord};
+use isthmus_catalog::{
+    Catalog, JobId, JobOutcome, JobStage, Level, ProtectionRecord, Relation, Role,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -60,6 +62,10 @@ pub enum Rule {
     Owners,
     /// A point never goes into the copy of another volume (I21).
     Identity,
+    /// A volume is not copied in full while the receiver has a copy of it.
+    OneCopy,
+    /// Keep rules and lack of space delete no point under a reader.
+    Readers,
     /// A received point, or a backup, is deleted only by an operator, or for newer ones (I22).
     Irreplaceable,
     /// A backup is not lost because a file was absent for a while (I22).
@@ -76,6 +82,8 @@ pub enum Rule {
     BackupClaim,
     /// If both ends serve and any node reaches the other cluster, one of them stops or says so.
     TwoSources,
+    /// A cluster hears its peer while any of its nodes has a route there.
+    Link,
     /// A restore does not fail for keys that the operator has replaced.
     Retry,
     /// Every job ends once the faults have.
@@ -170,8 +178,28 @@ impl<'a> Commit<'a> {
             None => {
                 let [before, after] = self.protections()?;
                 let point = before.transfer.filter(|it| it.job == id)?.point;
-                Some(self.after.point(after, point).is_some())
+                Some(
+                    self.after
+                        .point(after, point)
+                        .is_some_and(|it| !before.points.contains(&it)),
+                )
             }
+        }
+    }
+
+    /// The number of the point that a failover has opened. A receiver that holds its newest point needs only one commit.
+    fn failed_over_to(self) -> Option<u64> {
+        let [before, after] = self.protections()?;
+        let is_own_turn = after.peer_state().is_none_or(|it| it.1 == Relation::Ahead);
+        match (before.standing.role, after.standing.role) {
+            (Role::FailingOver { point, .. }, Role::Source) => Some(point),
+            (Role::Receiver, Role::Source) if is_own_turn && before.heard == after.heard => Some(
+                self.before
+                    .points(before)
+                    .next_back()
+                    .map_or(ProtectionRecord::PRESENT_CONTENT, |it| it.id.number),
+            ),
+            _ => None,
         }
     }
 
@@ -194,6 +222,17 @@ impl World {
         self.check_owners(commit);
     }
 
+    /// Whether a cluster was formed below level 4. Until it has risen, its catalog must decide as version 0.3 does, and the copies from
+    /// that time lack identities. `describe protection` says so, and the rules that need level 4 are not checked there.
+    pub(super) fn began_as_released(&self, end: usize) -> bool {
+        self.ends[end]
+            .cluster
+            .commits()
+            .iter()
+            .find(|it| it.cluster_id != 0)
+            .is_some_and(|it| it.level < Level::FOURTH)
+    }
+
     pub(super) fn saw(&mut self, sight: Sight) {
         *self.checkers.findings.sights.entry(sight).or_default() += 1;
     }
@@ -205,6 +244,7 @@ impl World {
             Some((
                 it.standing.role,
                 points,
+                it.details.flaws.clone(),
                 it.problem.clone(),
                 it.refusal.clone(),
             ))

@@ -159,6 +159,14 @@ pub enum Step {
     Reverse,
     Confirm,
     DeletePoint,
+    /// A client has the newest point open.
+    ReadPoint {
+        for_us: Micros,
+    },
+    /// Suspends the protection, and resumes it later.
+    Suspend {
+        for_us: Micros,
+    },
     DeleteProtection,
     Protect,
     ChangeProtection {

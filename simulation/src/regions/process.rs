@@ -7,7 +7,7 @@ use crate::group::forming::NAMES;
 use crate::schedule::MILLISECOND;
 use futures_util::future::BoxFuture;
 use isthmus_advice::telemetry::NodeTelemetry;
-use isthmus_engine::{Incarnation, NodeId};
+use isthmus_engine::{Incarnation, NodeId, SnapshotId};
 use isthmus_runtime::Runtime;
 use isthmus_simulated_disk::Random;
 use isthmus_simulated_runtime::timing::{SimulatedInstant, Sleep};
@@ -46,6 +46,8 @@ pub struct Disks {
     keys: BTreeMap<(Place, Incarnation), Keys>,
     /// Whether each cluster's nodes report that their disks are nearly full.
     pub are_nearly_full: [Arc<AtomicBool>; 2],
+    /// By cluster and snapshot: the true time since which its nodes report a reader.
+    pub readers: Arc<Mutex<BTreeMap<(usize, SnapshotId), u64>>>,
 }
 
 /// Tasks on simulated time, with random numbers from a seed.
@@ -128,7 +130,14 @@ impl World {
             Arc::clone(&node),
             Arc::clone(&self.disks.are_nearly_full[end]),
         );
+        let readers = Arc::clone(&self.disks.readers);
         let reporter = move |telemetry: &mut NodeTelemetry| {
+            telemetry.snapshots_read = readers
+                .lock()
+                .keys()
+                .filter(|it| it.0 == end)
+                .map(|it| it.1.0)
+                .collect();
             telemetry.transfers = reporting.transfers.list();
             telemetry.secret_keys = reporting.machine.key_ids();
             telemetry.https_url = Some(super::link::address(place));
@@ -171,6 +180,7 @@ impl Disks {
             caches: TempDir::new().expect("there is a folder for temporary files"),
             keys: BTreeMap::new(),
             are_nearly_full: Default::default(),
+            readers: Arc::default(),
         }
     }
 

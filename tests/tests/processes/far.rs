@@ -1,10 +1,12 @@
 //! Far copies between two real clusters: the [`copies`], a planned [`relocation`], the loss of a [`region`], [`interruptions`], [`bases`]
-//! that are missing, and a peer's [`rights`]. They share their [`steps`].
+//! that are missing, [`recovery`] from lost data, [`settings`], and a peer's [`rights`]. They share their [`steps`].
 
 mod bases;
 mod copies;
 mod interruptions;
+mod recovery;
 mod region;
 mod relocation;
 mod rights;
+mod settings;
 pub mod steps;

@@ -1,11 +1,15 @@
-//! A data node's part in far copies (decision 74).
+//! A data node's part in far copies (decisions 74 and 88).
 //!
-//! Reading order: `client` (requests to a peer), `polling` (hears the peer, and begins transfers), `receiving` (the worker of a transfer),
-//! `pace` (its rate limit and progress), [`serving`] (answers a peer), [`calls`] (what the admin API asks for).
+//! Reading order: `client` (requests to a peer), `relay` (the same through another node), `turn` (which node polls and inspects), `polling`
+//! (hears the peer, and begins transfers), `inspection` (which points are usable), `receiving` (the worker of a transfer), `pace` (its rate
+//! limit and progress), [`serving`] (answers a peer), [`calls`] (what the admin API asks for).
 
 pub mod calls;
 mod client;
+pub(crate) mod inspection;
 mod pace;
 pub(crate) mod polling;
 pub(crate) mod receiving;
+pub(crate) mod relay;
 pub mod serving;
+pub(crate) mod turn;

@@ -6,7 +6,7 @@ use crate::seams::Service;
 use bytes::Bytes;
 use isthmus_advice::snapshots::held::HeldImage;
 use isthmus_api::ChangedRange;
-use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmus_engine::{BLOCK_BYTES, NodeId, SnapshotId, VolumeId};
 use isthmus_host::{Changed, ImageRequest, Outcome};
 use isthmus_runtime::{Instant, timeout};
 use serde::{Deserialize, Serialize};
@@ -121,6 +121,7 @@ async fn held(own: &Node, volumes: Vec<VolumeId>) -> ImageAnswer {
         snapshot: image.snapshot,
         is_whole: image.is_whole,
         sizes: image.sizes.map(|it| (it.used_bytes, it.exclusive_bytes)),
+        bad_offset: image.bad_block.map(|it| it * BLOCK_BYTES),
     });
     ImageAnswer::Held(images.collect())
 }

@@ -7,7 +7,7 @@ use isthmus_catalog::{Cause, JobId, Pairing};
 use isthmus_engine::NodeId;
 use isthmus_runtime::{Instant, Task, now_ms};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use tokio::sync::Semaphore;
@@ -28,6 +28,12 @@ pub struct Node {
     pub(crate) link: Box<dyn PeerLink>,
     /// The connections to each paired cluster, by its id. They are shared until the pairing changes.
     pub(crate) peers: Mutex<BTreeMap<u64, (Pairing, Arc<PeerConnections>)>>,
+    /// By a peer's id: the node that has reached it when this one could not, and since when.
+    pub(crate) relays: Mutex<BTreeMap<u64, (NodeId, Instant)>>,
+    /// The nodes before this one that have a session with it, but can't take their turn with far copies.
+    pub(crate) unable_nodes: Mutex<BTreeSet<NodeId>>,
+    /// The requests to peers that other nodes make for this one. They share the sessions with `transfer_calls`.
+    pub(crate) relayed_calls: Semaphore,
     /// Bounds the reads of all jobs, so that a client's request finds little ahead of it. A permit stands for 256 KiB of a local
     /// read, or for half of that on the link: 4 MiB or 2 MiB in all, and 16 small reads.
     pub(crate) reads: Semaphore,
@@ -60,6 +66,9 @@ impl Node {
             sessions: seams.sessions,
             link: seams.link,
             peers: Mutex::default(),
+            relays: Mutex::default(),
+            unable_nodes: Mutex::default(),
+            relayed_calls: Semaphore::new(16),
             reads: Semaphore::new(16),
             transfer_calls: Semaphore::new(24),
             repository_calls: Arc::new(Semaphore::new(4)),

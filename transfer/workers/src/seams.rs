@@ -116,7 +116,7 @@ pub enum Service {
     Transfers,
     /// See [`crate::repositories::calls`].
     Repositories,
-    /// See [`crate::repositories::peers`].
+    /// See [`crate::repositories::peers`]. Far copies also relay their requests by it.
     DataNodes,
 }
 

@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 use crate::seams::Service;
-use crate::{images, repositories, transfers};
+use crate::{far, images, repositories, transfers};
 use bytes::Bytes;
 use isthmus_engine::NodeId;
 use std::sync::Arc;
@@ -13,7 +13,10 @@ pub async fn answer(own: Arc<Node>, peer: NodeId, service: Service, request: Byt
         Service::Images => images::answer(&own, &request).await,
         Service::Transfers => Some(transfers::calls::answer(&own, peer, request).await),
         Service::Repositories => repositories::calls::answer(own, &request).await,
-        Service::DataNodes => repositories::peers::answer(own, peer, &request).await,
+        Service::DataNodes => match serde_json::from_slice(&request) {
+            Ok(question) => far::relay::answer(&own, peer, question).await,
+            Err(_) => repositories::peers::answer(own, peer, &request).await,
+        },
     };
     answer.unwrap_or_default()
 }

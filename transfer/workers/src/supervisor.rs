@@ -18,6 +18,8 @@ use std::sync::Arc;
 enum Duty {
     /// Polls the peer with this name.
     Poll(String),
+    /// Inspects the far points, and finds out whose turn it is.
+    Inspect,
     /// Receives a far point.
     Receive((JobId, u64)),
     /// Works on a job in a repository.
@@ -59,7 +61,11 @@ fn duties(catalog: &Catalog, me: NodeId) -> Vec<Duty> {
         (job.repository().is_some() && !is_undone).then_some(Duty::Repository((id, job.fence)))
     });
     let peers = catalog.far.peers.keys().cloned().map(Duty::Poll);
-    peers.chain(jobs).collect()
+    let has_far_copies = !(catalog.far.peers.is_empty() && catalog.far.protections.is_empty());
+    peers
+        .chain(has_far_copies.then_some(Duty::Inspect))
+        .chain(jobs)
+        .collect()
 }
 
 fn start(
@@ -74,6 +80,12 @@ fn start(
             Arc::clone(observer),
             peer.clone(),
         )),
+        Duty::Inspect => {
+            let own = Arc::clone(own);
+            spawn(async move {
+                tokio::join!(far::turn::watch(&own), far::inspection::run(&own));
+            })
+        }
         Duty::Receive(job) => far::receiving::start(own, *job),
         Duty::Repository((id, _)) => backups::job::start(own, *id, catalog.jobs.get(*id)?),
     })

@@ -69,6 +69,7 @@ mod tests {
             snapshot: format!("shop-{number}"),
             volumes: 1,
             received_ms: None,
+            flaw: None,
         });
         choose(&points, text, MIDNIGHT_MS + 29_000).map(|it| it.number)
     }

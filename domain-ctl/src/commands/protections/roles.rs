@@ -48,7 +48,7 @@ pub fn fail_over(client: &Client, what: Failover) -> Result<(), Failure> {
     }
     agree(&preview, "Fail over?", !manner.yes)?;
     // A newer point may have arrived since the operator has seen this one.
-    (wanted.point, wanted.dry_run) = (plan.point.map(|it| it.number), false);
+    (wanted.point, wanted.dry_run) = (plan.point.map(|it| it.number).or(wanted.point), false);
     let mut begun = client.call(&endpoints::fail_over_protection(&name, &wanted))?;
     let Some(patience) = manner.job.patience() else {
         return output::print(&begun, |_| {
@@ -143,10 +143,15 @@ pub fn reverse(
 /// `relocate protection NAME`.
 pub fn relocate(client: &Client, wanted: &protections::RelocateProtection) -> Result<(), Failure> {
     let name = &wanted.name;
-    let takes_over = client.call(&endpoints::get_protection(name))?.role == Receiver;
+    let before = client.call(&endpoints::get_protection(name))?;
+    let takes_over = match wanted.to {
+        Some(_) => wanted.to != before.peer,
+        None => before.role == Receiver,
+    };
     let request = RelocateProtection {
         force: wanted.force,
         cancel: wanted.cancel,
+        to: wanted.to.clone(),
         reason: wanted.manner.reason.clone(),
     };
     let begun = client.call(&endpoints::relocate_protection(name, &request))?;
@@ -208,6 +213,9 @@ fn relocation_step(protection: &Protection, takes_over: bool) -> Step {
 }
 
 fn point_number(client: &Client, name: &str, text: &str) -> Result<u64, Failure> {
+    if text == "present" {
+        return Ok(0);
+    }
     let (protection, now_ms) = with_time(client, name)?;
     let point = point_choice::choose(&protection.points, text, now_ms).map_err(|why| {
         let error = ApiError::new(format!("protection {name} has no such point")).because(why);

@@ -32,8 +32,20 @@ pub fn description(protection: &Protection, now_ms: u64) -> String {
     let last_transfer = protection
         .last_transfer
         .map(|it| format!("{}; {} in all", finished(it), size::format(it.total_bytes)));
-    let keeps = (plan.keep.zip(plan.keep_remote))
-        .map(|(source, receiver)| format!("{source} at the source, {receiver} at the receiver"));
+    let rules = [
+        (plan.keep_hourly, "hourly"),
+        (plan.keep_daily, "daily"),
+        (plan.keep_weekly, "weekly"),
+        (plan.keep_monthly, "monthly"),
+    ];
+    let rules = String::from_iter(
+        rules
+            .into_iter()
+            .filter_map(|(count, name)| Some(format!(" + {} {name}", count?))),
+    );
+    let keeps = (plan.keep.zip(plan.keep_remote)).map(|(source, receiver)| {
+        format!("{source} at the source, {receiver}{rules} at the receiver")
+    });
     let lines = [
         ("Name", Some(protection.name.clone())),
         ("Role", Some(role(protection.role).to_owned())),
@@ -72,7 +84,8 @@ pub fn description(protection: &Protection, now_ms: u64) -> String {
     let text = listing::fields(
         lines
             .into_iter()
-            .chain(problems(protection).map(|it| ("Problem", it))),
+            .chain(problems(protection).map(|it| ("Problem", it)))
+            .chain(protection.notes.iter().map(|it| ("Note", it.clone()))),
     );
     if points.is_empty() {
         return text;
@@ -84,7 +97,9 @@ pub fn description(protection: &Protection, now_ms: u64) -> String {
             it.received_ms
                 .map_or("-".to_owned(), timestamp::to_the_second),
             it.volumes.to_string(),
-            it.snapshot.clone(),
+            it.flaw.as_ref().map_or(it.snapshot.clone(), |flaw| {
+                format!("{} ({flaw})", it.snapshot)
+            }),
         ]
     });
     let headers = ["POINT", "CUT", "RECEIVED", "VOLUMES", "SNAPSHOT"];
@@ -128,6 +143,7 @@ fn state(protection: &Protection, now_ms: u64) -> String {
             }),
     );
     parts.extend((protection.relocation_requested).then(|| "relocation requested".to_owned()));
+    parts.extend(protection.suspended.then(|| "suspended".to_owned()));
     parts.join(", ")
 }
 

@@ -229,6 +229,15 @@ impl<R> Replica<R> {
         {
             return;
         }
+        let last_bad = &mut self.images.repairs.last_bad;
+        if let Ok(StoreEvent::Read { range, bad, .. }) = &result
+            && bad.is_empty()
+            && last_bad
+                .get(&snapshot)
+                .is_some_and(|it| (range.start..range.end()).contains(it))
+        {
+            last_bad.remove(&snapshot);
+        }
         self.end_reading(context, number, result);
     }
 

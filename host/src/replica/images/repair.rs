@@ -36,6 +36,8 @@ pub(super) struct Repairs {
     questions: BTreeMap<u64, Question>,
     /// Bad blocks that a resync has met, each with the peers that have no good copy either.
     bad: BTreeMap<(SnapshotId, u64), BTreeSet<NodeId>>,
+    /// See [`crate::ImageStatus::bad_block`].
+    pub last_bad: BTreeMap<SnapshotId, u64>,
 }
 
 #[derive(Debug)]
@@ -168,6 +170,11 @@ impl<R> Replica<R> {
     ) -> bool {
         let (count, first) = (bad.len() as u64, bad[0]);
         self.tell(context, Event::BadBlocks { count, first });
+        let images = &mut self.images;
+        if images.repairs.last_bad.insert(snapshot, first).is_none() {
+            let kept = BTreeSet::from_iter(images.table.kept().map(|it| it.snapshot));
+            images.repairs.last_bad.retain(|id, _| kept.contains(id));
+        }
         let record = context.catalog.volumes.get(&self.volume);
         let nodes = record
             .into_iter()

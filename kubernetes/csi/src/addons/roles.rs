@@ -24,6 +24,7 @@ pub fn promote(cluster: &Cluster, protection: &Protection, force: bool) -> Resul
         let wish = RelocateProtection {
             cancel,
             force: false,
+            to: None,
             reason: REASON.to_owned(),
         };
         let asked = cluster.call(&endpoints::relocate_protection(name, &wish));

@@ -389,6 +389,7 @@ async fn relocate(job: &Job<'_>, name: &str, wish: Wish) -> Result<(), Error> {
         &RelocateProtection {
             force,
             cancel,
+            to: None,
             reason: job.cause(),
         },
     );

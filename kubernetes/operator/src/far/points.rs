@@ -40,7 +40,12 @@ pub fn add(points: &mut Vec<Point>, point: Point, arrived: i64) {
 ///
 /// One without objects of its own gets those of the listed point before it, if there is one.
 pub fn choose(listed: &[Point], stored: &[ProtectionPoint], number: Option<i64>) -> Option<Point> {
-    let mut stored = stored.iter().map(bare);
+    // A point with a flaw is chosen only by its number, or for lack of any other.
+    let takes_any = number.is_some() || stored.iter().all(|it| it.flaw.is_some());
+    let mut stored = stored
+        .iter()
+        .filter(|it| takes_any || it.flaw.is_none())
+        .map(bare);
     let is_listed = |point: &Point| {
         listed
             .iter()
@@ -179,6 +184,7 @@ mod tests {
             snapshot: String::new(),
             volumes: 1,
             received_ms: None,
+            flaw: None,
         }
     }
 

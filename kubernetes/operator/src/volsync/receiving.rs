@@ -38,7 +38,9 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
         });
     };
 
-    protection.points.retain(|it| it.received_ms.is_some());
+    protection
+        .points
+        .retain(|it| it.received_ms.is_some() && it.flaw.is_none());
     let chosen = step.noted(images::CHOSEN);
     let point_time = object::time(step.noted(images::CHOSEN_TIME).as_deref());
     let (Some(chosen), Some(point_time)) = (chosen, point_time) else {

@@ -3,13 +3,19 @@
 //! Invariants: a protection's volumes take clients only while it [serves](crate::ProtectionRecord::serves). A point is a ready snapshot,
 //! and a receiver's newest one is deleted only for a later one. Content that is in no point is overwritten only after a snapshot of it.
 //!
-//! Reading order: `peers`, `protections`, `points` (cutting and keeping them), `transfers`, `roles`, `hearing` (what the peer says).
+//! Reading order: `peers`, `protections`, `points` (cutting them), `flaws` (which are usable), `keeping`, `transfers`, `copies` (their
+//! identities and settings), `roles`, `failovers`, `hearing` (what the peer says), `scheduled` (schedules and backups of copies).
 
+mod copies;
+mod failovers;
+mod flaws;
 mod hearing;
+mod keeping;
 mod peers;
 mod points;
 mod protections;
 mod roles;
+mod scheduled;
 mod transfers;
 
 use super::Outcome;
@@ -32,6 +38,12 @@ impl Catalog {
             }
             FarCommand::Peer(name, command) => changed.on_peer(name, command, cause),
             FarCommand::Protection(name, command) => changed.on_protection(name, command, cause),
+            FarCommand::Keep(name, command, keep) => {
+                let first = command
+                    .as_ref()
+                    .map(|it| changed.on_protection(name, it, cause));
+                changed.set_keep_rules(name, *keep, first.transpose()?)
+            }
         }?;
         Ok(match outcome {
             Outcome::Changed(answer)
@@ -63,7 +75,12 @@ impl Catalog {
             PeerCommand::Change(change) => self.change_peer(name, change),
             PeerCommand::Delete => self.delete_peer(name),
             PeerCommand::Introduced(id, contact) => self.note_contact(name, *id, contact),
-            PeerCommand::Heard(id, announcement) => self.hear(name, *id, announcement, cause),
+            PeerCommand::Heard(id, announcement) => {
+                self.hear(name, *id, (announcement, None), cause)
+            }
+            PeerCommand::HeardInDetail(id, announcement, details) => {
+                self.hear(name, *id, (announcement, Some(details)), cause)
+            }
             PeerCommand::Unreachable(since_ms, why) => self.note_unreachable(name, *since_ms, why),
         }
     }
@@ -108,6 +125,11 @@ impl Catalog {
             C::CancelRelocation => self.cancel_relocation(name, at_ms),
             C::Reverse => self.reverse(name, cause),
             C::Confirm => self.confirm_role(name),
+            C::ReceiveInDetail(plan, arrival) => self.begin_arrival(name, plan, arrival, cause),
+            C::Inspected { rewinds, flaws } => self.note_inspection(name, *rewinds, flaws, at_ms),
+            C::Prune(points) => self.prune_chosen_points(name, points, at_ms),
+            C::Suspend(is_suspended) => self.suspend_protection(name, *is_suspended),
+            C::Told(id, standing) => self.note_told(name, *id, standing, at_ms),
         }
     }
 

@@ -37,6 +37,7 @@ impl Catalog {
             return;
         }
         self.void_intake(id);
+        self.doubt_points(id);
         if Mutation::ServeHalfRestore.is_on() {
             self.volumes.edit(id, |it| it.half_restores.clear());
         }
@@ -120,6 +121,7 @@ impl Catalog {
             volume.name
         );
         self.volumes.edit(id, VolumeRecord::unmark_set);
+        self.doubt_points(id);
         Ok(Outcome::Audited(Answer::Done, what))
     }
 }

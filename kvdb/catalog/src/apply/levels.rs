@@ -103,6 +103,9 @@ impl Catalog {
         if self.level < Level::THIRD && to >= Level::THIRD {
             self.assume_choices();
         }
+        if self.level < Level::FOURTH && to >= Level::FOURTH {
+            self.date_points();
+        }
         self.level = to;
         // Whoever has said nothing is off, or never was on.
         for (id, node) in &mut self.nodes {

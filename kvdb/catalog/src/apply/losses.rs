@@ -66,6 +66,7 @@ impl Catalog {
         }
         self.note_loss_in_failover(id);
         self.void_intake(id);
+        self.doubt_points(id);
         Some(format!("LOSS: {}", self.describe_loss(id)?))
     }
 

@@ -58,6 +58,7 @@ impl Catalog {
     pub(super) fn delete_schedule(&mut self, name: &str) -> Result<Outcome, Refusal> {
         self.schedule(name)?;
         self.schedules.remove(name);
+        self.disown_points_of(name);
         // Or a later schedule of that name would delete them by its rules.
         let own: Vec<SnapshotId> = self.snapshots_by(name).map(|(id, _)| id).collect();
         for id in &own {
@@ -110,11 +111,11 @@ impl Catalog {
         }
         if let Some(due) = due {
             let begun = due.volumes.clone().and_then(|volumes| {
-                let begun = self.begin_run((name, &record.plan), &due.name, &volumes, to_ms);
+                let begun = self.begin_run((name, &record), &due.name, &volumes, to_ms);
                 begun.map_err(|refusal| refusal.to_string())
             });
             let (name, state) = match begun {
-                Ok(()) => (due.name.clone(), RunState::Running),
+                Ok(run) => run,
                 Err(why) => (String::new(), RunState::Failed { why: cut(&why) }),
             };
             record.note(Run {
@@ -128,24 +129,45 @@ impl Catalog {
         Outcome::done(true)
     }
 
+    /// Returns the name of its snapshot, and its state.
     fn begin_run(
         &mut self,
-        (schedule, plan): (&str, &SchedulePlan),
+        (schedule, record): (&str, &ScheduleRecord),
         run: &str,
         volumes: &BTreeSet<VolumeId>,
         at_ms: u64,
-    ) -> Result<(), Refusal> {
-        let Some(repository) = plan.repository() else {
-            let taker = Taker::Schedule(schedule);
-            return self.begin_snapshot(run, volumes, taker, at_ms).map(drop);
+    ) -> Result<(String, RunState), Refusal> {
+        let point = self.point_of_copies(volumes);
+        let name = point.map(|it| self.snapshot_name(it.snapshot));
+        let Some(repository) = record.plan.repository() else {
+            let others = self.hold_points_for(schedule, volumes, at_ms)?;
+            if others.is_empty() && !volumes.is_empty() {
+                return Ok((name.unwrap_or_default(), RunState::Succeeded));
+            }
+            self.begin_snapshot(run, &others, Taker::Schedule(schedule), at_ms)?;
+            return Ok((run.to_owned(), RunState::Running));
         };
+        let name = name.unwrap_or_else(|| run.to_owned());
+        // While no point arrives, more backups of the same one would push the older ones out.
+        if let Some(point) = point
+            && record
+                .runs
+                .iter()
+                .any(|it| it.name == name && it.state == RunState::Succeeded)
+            && volumes.iter().all(|id| {
+                self.backup_base(repository, *id)
+                    .is_some_and(|it| it.1 == point.snapshot)
+            })
+        {
+            return Ok((name, RunState::Succeeded));
+        }
         let cause = Cause {
             who: format!("schedule {schedule}"),
             why: String::new(),
             at_ms,
         };
-        self.begin_backup(repository, volumes, Some((schedule, run)), None, &cause)
-            .map(drop)
+        self.begin_backup(repository, volumes, Some((schedule, run)), None, &cause)?;
+        Ok((name, RunState::Running))
     }
 
     /// Whether the run's snapshot or backup is still being made. Version 0.3 could restore a catalog with a run that has neither.
@@ -213,7 +235,8 @@ impl Catalog {
         going.pop();
         going.retain(|id| chosen.contains(id) && !self.is_snapshot_needed(*id));
         going.iter().for_each(|id| self.drop_snapshot(*id));
-        Outcome::done(!going.is_empty())
+        let has_released = self.release_points_of(name, chosen);
+        Outcome::done(has_released || !going.is_empty())
     }
 
     /// The snapshots that belong to a schedule, oldest first.

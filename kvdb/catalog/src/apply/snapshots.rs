@@ -56,7 +56,10 @@ impl Catalog {
         }
         let record = SnapshotRecord {
             name: name.to_owned(),
-            created_ms: at_ms,
+            created_ms: match taker {
+                Taker::Operator | Taker::Schedule(_) => self.data_time_ms(volumes, at_ms),
+                Taker::Restore => at_ms,
+            },
             state: SnapshotState::Cutting { attempt: 0 },
             members: (volumes.iter().map(|id| (*id, SnapshotMember::default()))).collect(),
             schedule: match taker {

@@ -40,8 +40,10 @@ impl Catalog {
                     let snapshot = it.backup().and_then(|it| Some((it, it.snapshot?)));
                     rule(
                         snapshot.is_none_or(|(task, id)| {
-                            let members = self.snapshots.get(&id).map(|it| it.members.keys());
-                            members.is_some_and(|it| it.eq(&task.volumes))
+                            let members = self.snapshots.get(&id).map(|it| &it.members);
+                            // A far point may have more volumes than its backup.
+                            members
+                                .is_some_and(|it| task.volumes.iter().all(|id| it.contains_key(id)))
                         }),
                         "a backup runs only while its snapshot is whole",
                     );

@@ -85,6 +85,8 @@ struct FourthLevel {
     ownerships: BTreeMap<VolumeId, crate::Ownership>,
     job_owners: BTreeMap<JobId, WorkOwner>,
     hold_owners: BTreeMap<SnapshotId, BTreeMap<String, WorkOwner>>,
+    identities: BTreeMap<VolumeId, crate::VolumeIdentity>,
+    protection_details: BTreeMap<String, crate::ProtectionDetails>,
 }
 
 impl FourthLevel {
@@ -101,6 +103,11 @@ impl FourthLevel {
             ownerships: column(volumes, |it| {
                 (it.ownership != crate::Ownership::default()).then(|| it.ownership.clone())
             }),
+            identities: column(volumes, |it| it.identity),
+            protection_details: (catalog.far.protections.iter())
+                .filter(|(_, it)| it.details != crate::ProtectionDetails::default())
+                .map(|(name, it)| (name.clone(), it.details.clone()))
+                .collect(),
             job_owners: (catalog.jobs.iter())
                 .filter_map(|(id, it)| Some((id, it.owner.clone()?)))
                 .collect(),
@@ -218,6 +225,13 @@ impl Additions {
         for (id, job) in &mut self.third.jobs {
             job.owner = self.fourth.job_owners.remove(id);
         }
+        for (name, protection) in &mut self.third.protections {
+            protection.details = self
+                .fourth
+                .protection_details
+                .remove(name)
+                .unwrap_or_default();
+        }
         for (name, schedule) in &mut self.schedules {
             schedule.space_bytes_max = self.third.budgets.remove(name);
             schedule.has_adopted_set = self.third.adopted_sets.contains(name);
@@ -275,6 +289,7 @@ impl Additions {
             volume.suspended_for = self.fourth.suspensions.remove(id);
             volume.is_loss_acknowledged = self.fourth.acknowledged_losses.contains_key(id);
             volume.published_revision = self.fourth.published_revisions.remove(id);
+            volume.identity = self.fourth.identities.remove(id);
             volume.ownership = self.fourth.ownerships.remove(id).unwrap_or_default();
             volume.unprotected_total = self
                 .fourth

@@ -43,6 +43,7 @@ impl Command {
             {
                 Level::FOURTH
             }
+            Far(command) => command.level(),
             _ => Form::of(self.clone()).level(),
         }
     }

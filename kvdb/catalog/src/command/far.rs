@@ -1,11 +1,12 @@
 //! Commands about peers and protections (decision 74).
 
-use crate::record::PointId;
+use crate::level::Level;
 use crate::record::{
     Announcement, Contact, Fingerprint, IntakePlan, Invitation, JobId, Pairing, PeerChange,
     ProtectionPlan, RelocationRequest,
 };
-use isthmus_engine::VolumeId;
+use crate::record::{Arrival, Flaw, Keep, PeerDetails, PointId, Standing};
+use isthmus_engine::{SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,29 @@ pub enum FarCommand {
     Peer(String, PeerCommand),
     /// About the protection with this name.
     Protection(String, ProtectionCommand),
+    /// Sets the hourly to monthly keep rules of the protection with this name, after the command if there is one.
+    Keep(String, Option<ProtectionCommand>, Keep),
+}
+
+impl FarCommand {
+    pub(crate) fn level(&self) -> Level {
+        use ProtectionCommand as C;
+        match self {
+            FarCommand::Keep(..)
+            | FarCommand::Peer(_, PeerCommand::HeardInDetail(..))
+            | FarCommand::Protection(
+                _,
+                C::ReceiveInDetail(..)
+                | C::Inspected { .. }
+                | C::Prune(_)
+                | C::Suspend(_)
+                | C::Told(..),
+            ) => Level::FOURTH,
+            FarCommand::Invite(..) | FarCommand::Peer(..) | FarCommand::Protection(..) => {
+                Level::THIRD
+            }
+        }
+    }
 }
 
 /// A command about one peer.
@@ -37,6 +61,8 @@ pub enum PeerCommand {
     Heard(u64, Announcement),
     /// It has not, since this time and for this reason.
     Unreachable(u64, String),
+    /// As `Heard`, if both clusters are at level 4.
+    HeardInDetail(u64, Announcement, PeerDetails),
 }
 
 /// A command about one protection. A `turn` is a random number.
@@ -98,4 +124,17 @@ pub enum ProtectionCommand {
     Reverse,
     /// Ends the doubt after a forced generation.
     Confirm,
+    /// Takes the place of `Receive` from level 4 on.
+    ReceiveInDetail(Box<IntakePlan>, Arrival),
+    /// The replicas' reports have changed the flaws of these points. See [`crate::ProtectionDetails::rewinds`].
+    Inspected {
+        rewinds: u64,
+        flaws: BTreeMap<SnapshotId, Option<Flaw>>,
+    },
+    /// Deletes those of these points that are [surplus](crate::Catalog::surplus_points).
+    Prune(BTreeSet<SnapshotId>),
+    /// Suspends it at this end, or resumes it.
+    Suspend(bool),
+    /// In a request of its own, the peer has sent its standing in the protection with this id.
+    Told(u64, Standing),
 }

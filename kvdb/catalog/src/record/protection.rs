@@ -3,6 +3,7 @@
 //! [`Announcement`] and all that it holds are sent to peers as JSON. That is a released format: fields are only added, with defaults.
 
 use super::cluster::Lineage;
+use super::protection_details::{Flaw, ProtectionDetails};
 use super::schedule::{Pace, Subjects};
 use super::standing::{Relation, Role, Standing};
 use crate::job_id::JobId;
@@ -35,7 +36,7 @@ pub struct ProtectionRecord {
     pub has_own_writes: bool,
     /// Its volumes here.
     pub members: BTreeMap<VolumeId, Membership>,
-    /// By ascending number. Their snapshots may have been deleted by hand.
+    /// In the order of their snapshots. Their snapshots may have been deleted by hand.
     pub points: Vec<PointRecord>,
     /// The point that was received last, even if it has been deleted.
     pub received: Option<PointId>,
@@ -73,6 +74,9 @@ pub struct ProtectionRecord {
     pub problem: Option<String>,
     /// Why the peer refuses the protection, or has declined to relocate.
     pub refusal: Option<String>,
+    /// Empty below level 4, and stored apart from this released form.
+    #[serde(skip)]
+    pub details: ProtectionDetails,
 }
 
 /// A protection's settings.
@@ -198,6 +202,21 @@ impl ProtectionRecord {
     pub const HOLD_TAG: &str = "protection";
     /// The highest keep rule. A minimum retention keeps about as many again.
     pub const KEPT_MAX: u16 = 256;
+    /// In a failover, this number stands for the volumes' present content. No point has it.
+    pub const PRESENT_CONTENT: u64 = 0;
+
+    /// Why the point is not usable.
+    #[must_use]
+    pub fn flaw(&self, point: PointRecord) -> Option<Flaw> {
+        self.details.flaws.get(&point.snapshot).copied()
+    }
+
+    /// Whether either end has suspended it.
+    #[must_use]
+    pub fn is_suspended(&self) -> bool {
+        self.details.options.is_suspended
+            || self.details.peer_options.is_some_and(|it| it.is_suspended)
+    }
 
     /// Whether its volumes take clients here.
     #[must_use]

@@ -106,6 +106,12 @@ impl Role {
     pub fn sends(self) -> bool {
         matches!(self, Role::Source | Role::Relocating { .. })
     }
+
+    /// Whether this end's volumes are copies of the peer's.
+    #[must_use]
+    pub fn has_copies(self) -> bool {
+        matches!(self, Role::Receiver | Role::FailingOver { .. })
+    }
 }
 
 impl Standing {

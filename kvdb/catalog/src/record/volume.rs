@@ -109,6 +109,8 @@ pub struct VolumeRecord {
     pub unprotected_total: (u64, u64),
     /// Its owner, and the evicted owners.
     pub ownership: super::Ownership,
+    /// Set when it joins a protection, or receives a point. A member without one may be a copy that an earlier level has made.
+    pub identity: Option<super::VolumeIdentity>,
 }
 
 impl VolumeRecord {

@@ -1,5 +1,7 @@
 //! Pairing, and the limits that hold against a peer that has gone bad. `simulation/tests/simulation/far` has two honest clusters under faults.
 
+mod receiver;
+
 use super::snapshots::{Word, word};
 use super::*;
 use crate::{
@@ -158,16 +160,21 @@ impl Cluster {
 
     fn receive_point(&mut self, number: u64, keep_remote: u16) {
         self.done(offer(number, keep_remote));
-        self.done(receive(
-            number,
-            "demo",
-            if number == 1 {
-                new("demo")
-            } else {
-                Destination::Existing(DEMO)
-            },
-        ));
+        self.begin_point(number);
+        self.finish_point();
+    }
+
+    fn begin_point(&mut self, number: u64) {
+        let destination = if number == 1 {
+            new("demo")
+        } else {
+            Destination::Existing(DEMO)
+        };
+        self.done(receive(number, "demo", destination));
         self.cut_demo();
+    }
+
+    fn finish_point(&mut self) {
         let (job, fence) = self
             .catalog
             .jobs

@@ -41,13 +41,15 @@ impl Handler for endpoints::create_backup {
             return begin(&api, &call, cause, command).await;
         }
         let volumes = choice::volumes(&catalog, &wanted)?;
-        room::for_snapshot(
-            cluster,
-            &catalog,
-            &volumes,
-            "no backup was started".to_owned(),
-        )
-        .await?;
+        if catalog.point_of_copies(&volumes).is_none() {
+            room::for_snapshot(
+                cluster,
+                &catalog,
+                &volumes,
+                "no backup was started".to_owned(),
+            )
+            .await?;
+        }
         let command = RepositoryCommand::BackUp {
             name: wanted.repository,
             volumes,

@@ -6,14 +6,16 @@ use crate::context::{Api, earlier};
 use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
+use crate::snapshots::restores;
 use futures_util::{StreamExt, stream};
 use isthmus_advice::facts::Facts;
 use isthmus_advice::far::{plan, roles, view};
 use isthmus_advice::snapshots::of_volume;
 use isthmus_api::{
-    Protection, ProtectionDeleted, ProtectionList, RoleChange, SyncBegun, endpoints,
+    ApiError, Protection, ProtectionDeleted, ProtectionList, ProtectionPlan, RoleChange, SyncBegun,
+    endpoints,
 };
-use isthmus_catalog::{Membership, ProtectionCommand, RelocationRequest};
+use isthmus_catalog::{FarCommand, Keep, Membership, ProtectionCommand, RelocationRequest};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmusd_data_path::clock::now_ms;
 use std::sync::Arc;
@@ -44,8 +46,9 @@ impl Handler for endpoints::get_protection {
 
 impl Handler for endpoints::create_protection {
     async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
-        let (wanted, catalog) = (self.body, shared::catalog(&api).await?);
+        let (mut wanted, catalog) = (self.body, shared::catalog(&api).await?);
         if earlier(&catalog, call.id).is_none() {
+            let keep = plan::take_keep_rules(&mut wanted.plan, Keep::default());
             let plan = plan::protection(&catalog, wanted.plan, None, now_ms())?;
             let volumes = plan::first_volumes(&catalog, &wanted.name, &plan)?;
             let create = ProtectionCommand::Create {
@@ -54,7 +57,11 @@ impl Handler for endpoints::create_protection {
                 plan,
                 volumes,
             };
-            command(&api, (&call, &wanted.reason), &wanted.name, create).await?;
+            let create = match keep {
+                Some(keep) => FarCommand::Keep(wanted.name.clone(), Some(create), keep),
+                None => FarCommand::Protection(wanted.name.clone(), create),
+            };
+            shared::commit(&api, &call, call.cause(&wanted.reason)?, create).await?;
         }
         shown(&api, &wanted.name).await
     }
@@ -63,24 +70,19 @@ impl Handler for endpoints::create_protection {
 impl Handler for endpoints::change_protection {
     async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, catalog) = (self.name, shared::catalog(&api).await?);
-        let chooses_volumes =
-            self.body.plan.selector.is_some() || !self.body.plan.volumes.is_empty();
-        let plan = plan::protection(
-            &catalog,
-            self.body.plan,
-            Some(&catalog.protection(&name)?.plan),
-            now_ms(),
-        )?;
-        command(
-            &api,
-            (&call, &self.body.reason),
-            &name,
-            ProtectionCommand::Change {
-                plan,
-                chooses_volumes,
-            },
-        )
-        .await?;
+        let (record, mut wanted) = (catalog.protection(&name)?, self.body.plan);
+        let keep = plan::take_keep_rules(&mut wanted, record.details.options.keep);
+        // Keep rules alone can also be set at the receiver.
+        let changes_plan = wanted != ProtectionPlan::default();
+        let change = ProtectionCommand::Change {
+            chooses_volumes: wanted.selector.is_some() || !wanted.volumes.is_empty(),
+            plan: plan::protection(&catalog, wanted, Some(&record.plan), now_ms())?,
+        };
+        let change = match keep {
+            Some(keep) => FarCommand::Keep(name.clone(), changes_plan.then_some(change), keep),
+            None => FarCommand::Protection(name.clone(), change),
+        };
+        shared::commit(&api, &call, call.cause(&self.body.reason)?, change).await?;
         shown(&api, &name).await
     }
 }
@@ -112,6 +114,22 @@ impl Handler for endpoints::sync_protection {
     }
 }
 
+impl Handler for endpoints::suspend_protection {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
+        let wish = ProtectionCommand::Suspend(true);
+        command(&api, (&call, &self.body.reason), &self.name, wish).await?;
+        shown(&api, &self.name).await
+    }
+}
+
+impl Handler for endpoints::resume_protection {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
+        let wish = ProtectionCommand::Suspend(false);
+        command(&api, (&call, &self.body.reason), &self.name, wish).await?;
+        shown(&api, &self.name).await
+    }
+}
+
 impl Handler for endpoints::fail_over_protection {
     async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (name, wanted, catalog) = (self.name, self.body, shared::catalog(&api).await?);
@@ -119,8 +137,23 @@ impl Handler for endpoints::fail_over_protection {
             return Ok(RoleChange::default());
         }
         let change = roles::failover(&catalog, &name, wanted.point, now_ms())?;
+        let (record, point) = (
+            catalog.protection(&name)?,
+            catalog.failover_point(&name, wanted.point)?,
+        );
+        if let Some(point) = point.filter(|it| !catalog.holds_point(record, *it)) {
+            let error = ApiError::new(format!(
+                "protection {name} can't fail over to point {}",
+                point.id.number
+            ));
+            let volumes = catalog.volumes_of_point(record, point);
+            restores::check_space(&api.cluster, (&volumes, point.snapshot), error).await?;
+        }
         if !wanted.dry_run {
-            let (point, turn) = (change.point.as_ref().map(|it| it.number), shared::random()?);
+            let (point, turn) = (
+                point.map(|it| it.id.number).or(wanted.point),
+                shared::random()?,
+            );
             command(
                 &api,
                 (&call, &wanted.reason),
@@ -138,14 +171,22 @@ impl Handler for endpoints::fail_over_protection {
 
 impl Handler for endpoints::relocate_protection {
     async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
-        let wish = match self.body.cancel {
-            true => ProtectionCommand::CancelRelocation,
-            false => ProtectionCommand::Relocate(RelocationRequest {
-                turn: shared::random()?,
-                force: self.body.force,
-            }),
+        let (wanted, catalog) = (self.body, shared::catalog(&api).await?);
+        let request = RelocationRequest {
+            turn: shared::random()?,
+            force: wanted.force,
         };
-        command(&api, (&call, &self.body.reason), &self.name, wish).await?;
+        let wish = match wanted.cancel {
+            true => Some(ProtectionCommand::CancelRelocation),
+            // The catalog repeats its answer.
+            false if earlier(&catalog, call.id).is_some() => {
+                Some(ProtectionCommand::Relocate(request))
+            }
+            false => roles::relocation(&catalog, &self.name, wanted.to.as_deref(), request)?,
+        };
+        if let Some(wish) = wish {
+            command(&api, (&call, &wanted.reason), &self.name, wish).await?;
+        }
         shown(&api, &self.name).await
     }
 }

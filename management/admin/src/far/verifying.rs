@@ -78,7 +78,7 @@ impl Handler for endpoints::verify_protection {
         };
         let has_more = place as usize + 1 < volumes.len();
         Ok(VerifiedPart {
-            point: view::point(&catalog, point),
+            point: view::point(&catalog, record, point),
             volume: volume_name(&catalog, volume),
             differing: changes
                 .ranges

@@ -109,7 +109,7 @@ async fn check(
 }
 
 /// The replicas count only if the volumes' whole sizes would not fit. If none answers, the restore may block, and can be cancelled.
-async fn check_space(
+pub async fn check_space(
     cluster: &Arc<dyn ClusterAccess>,
     (volumes, snapshot): (&BTreeSet<VolumeId>, SnapshotId),
     error: ApiError,

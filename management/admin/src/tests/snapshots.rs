@@ -120,6 +120,7 @@ fn cut(memory: &Memory, name: &str) -> SnapshotId {
                 snapshot,
                 is_whole: true,
                 sizes: Some((8192, 4096)),
+                bad_offset: None,
             };
             memory.images.lock().entry(*node).or_default().push(image);
         }

@@ -81,10 +81,9 @@ pub fn volumes(catalog: &Catalog, wanted: &CreateBackup) -> Result<BTreeSet<Volu
     let subjects = Subjects::Selected(selector.clone());
     let found =
         subjects::find(catalog, &subjects).map_err(|why| Rejection::field("selector", why))?;
+    let found = found.for_backup(catalog, &subjects);
     match found.volumes.is_empty() {
-        true => Err(Rejection::not_found(format!(
-            "no volume has the labels {selector:.200}"
-        ))),
+        true => Err(Rejection::not_found(found.why_none(selector))),
         false => Ok(found.volumes),
     }
 }

@@ -4,7 +4,7 @@ use crate::observation::Observations;
 use crate::rejection::Rejection;
 use isthmus_api::{self as api, ApiError};
 use isthmus_catalog::{
-    Catalog, Contact, Pace, PeerChange, PeerLimit, ProtectionPlan, Refusal, Subjects,
+    Catalog, Contact, Keep, Pace, PeerChange, PeerLimit, ProtectionPlan, Refusal, Subjects,
 };
 use isthmus_control::schedules::{Calendar, subjects};
 use isthmus_engine::{NodeId, VolumeId};
@@ -59,6 +59,25 @@ pub fn protection(
             .unwrap_or(KEEP_REMOTE_USUAL),
         rpo_ms_max: (wanted.rpo_target_seconds.map(|it| it.saturating_mul(1000)))
             .or(old.and_then(|it| it.rpo_ms_max)),
+    })
+}
+
+/// Takes the hourly to monthly keep rules out of the settings. None if they name no such rule.
+pub fn take_keep_rules(wanted: &mut api::ProtectionPlan, old: Keep) -> Option<Keep> {
+    let given = [
+        &mut wanted.keep_hourly,
+        &mut wanted.keep_daily,
+        &mut wanted.keep_weekly,
+        &mut wanted.keep_monthly,
+    ]
+    .map(Option::take);
+    let [hourly, daily, weekly, monthly] = given;
+    given.iter().any(Option::is_some).then(|| Keep {
+        last: 0,
+        hourly: hourly.unwrap_or(old.hourly),
+        daily: daily.unwrap_or(old.daily),
+        weekly: weekly.unwrap_or(old.weekly),
+        monthly: monthly.unwrap_or(old.monthly),
     })
 }
 

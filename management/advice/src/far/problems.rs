@@ -7,6 +7,8 @@ use isthmus_catalog::{Catalog, ProtectionRecord, Relation, Role};
 
 /// A change of the roles that takes longer than this is reported.
 const CHANGE_MS_MAX: u64 = 30_000;
+/// By this time after a failover, a lost source is usually recorded as unreachable.
+const UNHEARD_MS_MAX: u64 = 20_000;
 
 /// The problems, worst first. `shown` has the figures.
 pub(super) fn find(
@@ -23,6 +25,7 @@ pub(super) fn find(
                 next,
             }),
         );
+    problems.extend(of_unheard_failover(facts, record, name));
     let mut warn = |reason: String, next: String| {
         problems.push(ProtectionProblem {
             critical: false,
@@ -69,9 +72,28 @@ pub(super) fn find(
         ),
         (None, None) if !record.standing.role.sends() => warn(
             "the peer no longer has it".to_owned(),
-            format!("domain-ctl delete protection {name} makes the copies ordinary volumes"),
+            format!(
+                "if the source has lost its data, run domain-ctl failover protection {name}; domain-ctl delete protection {name} makes the copies ordinary volumes"
+            ),
         ),
         (None, _) => {}
+    }
+    if record.is_suspended() {
+        let place = if record.details.options.is_suspended {
+            "here"
+        } else {
+            "at the peer"
+        };
+        warn(
+            "it is suspended, so nothing is copied".to_owned(),
+            format!("run domain-ctl resume protection {name} {place}"),
+        );
+    }
+    if let Some(why) = catalog.describe_newest_flaw(record) {
+        warn(
+            why,
+            "it is fetched again while the source answers; check this cluster's disks".to_owned(),
+        );
     }
     if let Some(why) = &record.problem {
         warn(why.clone(), describe.clone());
@@ -155,6 +177,24 @@ fn of_roles(facts: &Facts, record: &ProtectionRecord, name: &str) -> Option<(Str
     Some((reason.to_owned(), next))
 }
 
+/// The peer answers, and takes itself for the source although this end has failed over.
+fn of_unheard_failover(
+    facts: &Facts,
+    record: &ProtectionRecord,
+    name: &str,
+) -> Option<ProtectionProblem> {
+    let ((theirs, relation), (_, peer)) = (
+        record.peer_state()?,
+        facts.catalog.far.peer_with_id(record.peer)?,
+    );
+    let both_serve = record.serves() && theirs.standing.role == Role::Source && !theirs.is_doubted;
+    (both_serve && relation == Relation::Ahead && peer.unreachable.is_none()).then(|| ProtectionProblem {
+        critical: facts.now_ms.saturating_sub(record.role_since_ms) > UNHEARD_MS_MAX,
+        reason: "the peer has not heard of the failover, so both clusters may serve its volumes".to_owned(),
+        next: format!("stop the applications there, let it reach this cluster, and run domain-ctl reverse protection {name} there"),
+    })
+}
+
 fn of_rpo(
     record: &ProtectionRecord,
     shown: &Protection,
@@ -179,6 +219,10 @@ fn of_rpo(
             "its newest point at the receiver is {} old, and the target is {target}",
             timestamp::age(rpo_ms, 0)
         ),
+        None if shown.far_point.is_some() => {
+            "its RPO is unknown, because its newest point is dated in the future: check the clocks"
+                .to_owned()
+        }
         None if now_ms.saturating_sub(record.role_since_ms) > target_ms.min(600_000) => {
             "no point is known to have arrived yet, so its RPO is unknown".to_owned()
         }

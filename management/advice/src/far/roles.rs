@@ -1,10 +1,13 @@
-//! What an operator should know before a failover or a reverse.
+//! Plans failovers, relocations and reverses.
 
 use super::view;
 use crate::rejection::Rejection;
 use crate::streams::image_bytes;
-use isthmus_api::RoleChange;
-use isthmus_catalog::{Catalog, Membership, PointRecord, ProtectionRecord, Role};
+use isthmus_api::{ApiError, RoleChange};
+use isthmus_catalog::{
+    Catalog, Level, Membership, PointRecord, ProtectionCommand, ProtectionRecord,
+    RelocationRequest, Role,
+};
 
 /// What a failover to the point with this number, or to the usual one, would do.
 ///
@@ -32,7 +35,22 @@ pub fn failover(
         Some(_) => "Writes after this point will be missing here.".to_owned(),
         None => "The volumes keep their present content. Writes that the peer has taken meanwhile will be missing here.".to_owned(),
     });
+    if let Some(kept) = record
+        .kept_snapshot
+        .as_ref()
+        .filter(|_| record.has_own_writes && point.is_some())
+    {
+        change.warnings.push(format!("Snapshot {kept} has this cluster's own later writes. To continue with those, restore it afterwards."));
+    }
     if let Some(point) = point {
+        let newest = catalog.points(record).next_back().filter(|it| *it != point);
+        let flaws = newest
+            .into_iter()
+            .chain([point])
+            .filter_map(|it| catalog.describe_flaw(record, it));
+        change
+            .warnings
+            .extend(flaws.map(|it| format!("Here, {it}.")));
         let covered = catalog.volumes_of_point(record, point);
         let lacking = record
             .volumes(Membership::Current)
@@ -46,6 +64,53 @@ pub fn failover(
         }
     }
     Ok(change)
+}
+
+/// The command that relocates to the end named `to`, or else to the receiver. None if that end has the role, or is about to take it.
+///
+/// # Errors
+/// `to` names neither end, a relocation goes the other way, or the last point is not expected to arrive.
+pub fn relocation(
+    catalog: &Catalog,
+    name: &str,
+    to: Option<&str>,
+    request: RelocationRequest,
+) -> Result<Option<ProtectionCommand>, Rejection> {
+    let record = catalog.protection(name)?;
+    let peer = catalog.far.peer_with_id(record.peer);
+    if let Some(to) = to {
+        let (own, peer) = (&catalog.cluster_name, peer.map(|it| it.0));
+        let is_here = Some(to) != peer;
+        if is_here && to != own && to != "here" {
+            let peer = peer.unwrap_or("which was removed");
+            return Err(Rejection::field(
+                "to",
+                format!("name this cluster ({own}, or here) or the protection's peer ({peer})"),
+            ));
+        }
+        let theirs = record.heard.as_ref().map(|it| it.standing.role);
+        match (is_here, record.standing.role, theirs) {
+            (true, Role::Source, _) if record.serves() => return Ok(None),
+            (false, Role::Receiver, Some(Role::Source)) if record.request.is_none() => {
+                return Ok(None);
+            }
+            (true, Role::Receiver, Some(Role::HandedOver { .. }))
+            | (false, Role::HandedOver { .. }, _) => return Ok(None),
+            (true, Role::Receiver, _) | (false, Role::Source | Role::Relocating { .. }, _) => {}
+            _ => {
+                let error = ApiError::new(format!("protection {name} can't be relocated to {to}"))
+                    .because("its roles are changing in another way, or are not confirmed");
+                return Err(Rejection::conflict(
+                    error.next(format!("see domain-ctl describe protection {name}")),
+                ));
+            }
+        }
+    }
+    // Otherwise the catalog refuses, and names the link.
+    if peer.is_some_and(|it| it.1.unreachable.is_none()) {
+        catalog.check_relocation(name)?;
+    }
+    Ok(Some(ProtectionCommand::Relocate(request)))
 }
 
 /// What a reverse would do, apart from the data that it sets aside.
@@ -65,7 +130,7 @@ pub fn reverse(catalog: &Catalog, name: &str, now_ms: u64) -> Result<RoleChange,
             &catalog.volumes[&id],
             point.map_or(0, |it| image_bytes(catalog, it.snapshot, id)),
         );
-        if (1..volume.bytes).contains(&then) {
+        if (1..volume.bytes).contains(&then) && catalog.level < Level::FOURTH {
             change.warnings.push(format!(
                 "Volume {0} has grown here since that point. Unless it is as large at the peer, it is renamed here and copied in full: first run domain-ctl expand volume {0} --size {1} there.",
                 volume.name, volume.bytes
@@ -88,8 +153,8 @@ fn change(
 ) -> RoleChange {
     RoleChange {
         dry_run: true,
-        point: point.map(|it| view::point(catalog, it)),
-        age_ms: point.map(|it| now_ms.saturating_sub(it.id.at_ms)),
+        point: point.map(|it| view::point(catalog, record, it)),
+        age_ms: point.and_then(|it| view::age_ms(catalog, record, it.id, now_ms)),
         volumes: match point {
             Some(point) => view::names(catalog, catalog.volumes_of_point(record, point)),
             None => view::names(catalog, record.volumes(Membership::Current)),

@@ -1,11 +1,12 @@
 //! What a point consists of, and which volumes receive it.
 
-use super::wire::{ImageName, ImageRequest, Manifest};
+use super::matching;
+use super::wire::{ImageName, ImageRequest, Manifest, VolumeDetails};
 use crate::rejection::Rejection;
 use crate::{descriptions, streams};
 use isthmus_catalog::{
-    Catalog, Destination, ExportJob, IntakePlan, IntakeSource, PlannedVolume, PointId, PointRecord,
-    ProtectionCommand, ProtectionRecord,
+    Arrival, Catalog, CopySettings, Destination, ExportJob, IntakePlan, IntakeSource, Level,
+    PlannedVolume, PointId, PointRecord, ProtectionCommand, ProtectionRecord,
 };
 use isthmus_control::schedules::calendar::run_name;
 use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
@@ -14,6 +15,8 @@ use std::collections::BTreeMap;
 
 /// The pause after a failed transfer begins at the first, and doubles up to the second. Each one may have filled a disk, or the link.
 const PAUSES_MS: (u64, u64) = (2_000, 120_000);
+/// Clocks that seem to differ by less count as equal, so that a point has the same time at both ends.
+const EQUAL_WITHIN_MS: u64 = 1_000;
 
 /// The point that this end should begin to receive now.
 #[must_use]
@@ -33,42 +36,60 @@ pub fn manifest(
     catalog: &Catalog,
     protection: &str,
     point: PointId,
+    now_ms: u64,
 ) -> Result<Manifest, Rejection> {
-    let snapshot = existing(catalog, catalog.protection(protection)?, point)?.snapshot;
-    let members = catalog.snapshots[&snapshot].members.keys();
+    let point = existing(catalog, catalog.protection(protection)?, point)?;
+    let members = || catalog.snapshots[&point.snapshot].members.keys();
+    let details = |id: &VolumeId| {
+        let volume = catalog.volumes.get(id)?;
+        let details = VolumeDetails {
+            identity: catalog.identity(*id)?,
+            is_identity_known: volume.identity.is_some(),
+            io_limits: volume.io_limits,
+        };
+        Some((id.0, details))
+    };
     Ok(Manifest {
-        volumes: members.map(|it| header(catalog, snapshot, *it)).collect(),
+        volumes: members()
+            .map(|it| header(catalog, point.snapshot, *it))
+            .collect(),
+        age_ms: Some(now_ms.saturating_sub(catalog.point_time_ms(point))),
+        details: members().filter_map(details).collect(),
     })
 }
 
-/// The command that begins to receive a point. The catalog checks the peer's rights.
+/// The command that begins to receive a point, whose manifest was asked for at `asked_ms`. The catalog checks the peer's rights.
 #[must_use]
 pub fn plan(
     catalog: &Catalog,
-    protection: &str,
+    (protection, record): (&str, &ProtectionRecord),
     point: PointId,
-    manifest: &Manifest,
+    (manifest, asked_ms): (&Manifest, u64),
 ) -> ProtectionCommand {
-    let mut labels = BTreeMap::new();
-    let mut planned = |Header {
-                           volume, snapshot, ..
-                       }: &Header| {
-        let own = catalog.volumes.named(&volume.name);
-        // A volume can't shrink, or change its block size.
-        let destination = match own
-            .filter(|(_, it)| it.bytes <= volume.bytes && it.block_bytes == volume.block_bytes)
-        {
-            Some((id, _)) => {
-                labels.insert(id, volume.labels.clone());
-                Destination::Existing(id)
-            }
-            None => Destination::New(descriptions::new_volume(catalog, &volume.name, volume).0),
-        };
+    let (mut labels, mut volumes) = (BTreeMap::new(), BTreeMap::new());
+    let has_details = catalog.level >= Level::FOURTH;
+    let planned = |offered: &Header| {
+        let (volume, details) = (&offered.volume, manifest.details.get(&offered.volume.id));
+        let mut new = descriptions::new_volume(catalog, &volume.name, volume).0;
+        if has_details {
+            let settings = CopySettings {
+                // A large group's labels fit into a request only once.
+                labels: std::mem::take(&mut new.labels),
+                policy: new.policy.clone(),
+                io_limits: details.map(|it| it.io_limits),
+            };
+            volumes.insert(
+                volume.name.clone(),
+                (details.map(|it| it.identity), settings),
+            );
+        }
+        let existing = matching::destination(catalog, record, offered, details);
+        labels.extend(existing.map(|id| (id, new.labels.clone())));
         PlannedVolume {
             name_in_source: volume.name.clone(),
             bytes: volume.bytes,
-            provenance: Some(streams::provenance(snapshot)),
-            destination,
+            provenance: Some(streams::provenance(&offered.snapshot)),
+            destination: existing.map_or(Destination::New(new), Destination::Existing),
         }
     };
     let plan = Box::new(IntakePlan {
@@ -76,12 +97,19 @@ pub fn plan(
             protection: protection.to_owned(),
             point,
         },
-        volumes: manifest.volumes.iter().map(&mut planned).collect(),
+        volumes: manifest.volumes.iter().map(planned).collect(),
         force: false,
         keeps_before: false,
         snapshot: Some(run_name(protection, point.at_ms)),
     });
-    ProtectionCommand::Receive { plan, labels }
+    let measured_ms = manifest.age_ms.map(|it| asked_ms.saturating_sub(it));
+    let cut_ms = measured_ms
+        .filter(|it| it.abs_diff(point.at_ms) > EQUAL_WITHIN_MS)
+        .unwrap_or(point.at_ms.min(asked_ms));
+    match has_details {
+        true => ProtectionCommand::ReceiveInDetail(plan, Arrival { cut_ms, volumes }),
+        false => ProtectionCommand::Receive { plan, labels },
+    }
 }
 
 /// The name of a volume's part of a point.
@@ -145,8 +173,10 @@ fn existing(
     record: &ProtectionRecord,
     point: PointId,
 ) -> Result<PointRecord, Rejection> {
-    (catalog.point(record, point))
-        .ok_or_else(|| Rejection::not_found(format!("point {} was deleted", point.number)))
+    catalog
+        .present_points(record)
+        .rfind(|it| it.id == point)
+        .ok_or_else(|| Rejection::not_found(format!("point {} was deleted or lost", point.number)))
 }
 
 fn header(catalog: &Catalog, snapshot: SnapshotId, volume: VolumeId) -> Header {

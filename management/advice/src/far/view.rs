@@ -6,8 +6,8 @@ use crate::observation::Observations;
 use crate::snapshots::names::volume_name;
 use isthmus_api::{self as api, FarPoint, FarTransfer, FinishedTransfer, ProtectionRole};
 use isthmus_catalog::{
-    Catalog, Membership, Pace, PeerRecord, PointId, PointRecord, ProtectionPlan, ProtectionRecord,
-    ProtectionState, Relation, Role, Subjects, TransferFigures,
+    Catalog, Keep, Level, Membership, Pace, PeerRecord, PointId, PointRecord, ProtectionPlan,
+    ProtectionRecord, ProtectionState, Relation, Role, Subjects, TransferFigures,
 };
 use isthmus_control::far;
 use isthmus_control::schedules::Calendar;
@@ -17,6 +17,8 @@ use isthmus_engine::VolumeId;
 const RPO_TARGET_MS_MIN: u64 = 60_000;
 /// Due times from which the longest gap of a cron expression is taken.
 const GAPS_SEEN: usize = 64;
+/// The clocks of one cluster's nodes may differ by so much. A point that is dated later has no known age.
+const SKEW_MS: u64 = 10_000;
 
 /// All peers.
 #[must_use]
@@ -72,7 +74,7 @@ pub fn protections(facts: &Facts) -> Vec<api::Protection> {
 pub fn protection(facts: &Facts, name: &str, record: &ProtectionRecord) -> api::Protection {
     let (catalog, now_ms) = (&*facts.whole_catalog, facts.now_ms);
     let peer = catalog.far.peer_with_id(record.peer);
-    let (is_receiver, receiver) = (is_receiver(record), receiving_peer(record));
+    let (is_receiver, receiver) = (record.standing.role.has_copies(), receiving_peer(record));
     let far_point = newest_received(catalog, record);
     let figures = match is_receiver {
         true => record.last_transfer,
@@ -95,7 +97,7 @@ pub fn protection(facts: &Facts, name: &str, record: &ProtectionRecord) -> api::
     let mut shown = api::Protection {
         name: name.to_owned(),
         peer: peer.map(|it| it.0.to_owned()),
-        plan: plan(&record.plan, now_ms),
+        plan: plan(&record.plan, record.details.options.keep, now_ms),
         role: role(record.standing.role),
         peer_role: record.heard.as_ref().map(|it| role(it.standing.role)),
         serves: record.serves(),
@@ -103,10 +105,10 @@ pub fn protection(facts: &Facts, name: &str, record: &ProtectionRecord) -> api::
         former_volumes: names(catalog, record.volumes(Membership::Former)),
         points: catalog
             .points(record)
-            .map(|it| point(catalog, it))
+            .map(|it| point(catalog, record, it))
             .collect(),
         far_point: far_point.map(far_point_of),
-        rpo_ms: far_point.map(|it| now_ms.saturating_sub(it.at_ms)),
+        rpo_ms: far_point.and_then(|it| age_ms(catalog, record, it, now_ms)),
         transfer: own.or_else(|| {
             theirs.and_then(|it| Some(shown_transfer(it.receiving?, None, it.progress)))
         }),
@@ -127,6 +129,8 @@ pub fn protection(facts: &Facts, name: &str, record: &ProtectionRecord) -> api::
             .kept_snapshot
             .clone()
             .filter(|it| catalog.snapshots.named(it).is_some()),
+        suspended: record.is_suspended(),
+        notes: Vec::from_iter(lacking_safeguards(catalog, record)),
         problems: Vec::new(),
     };
     shown.problems = problems::find(facts, record, &shown);
@@ -144,11 +148,28 @@ pub fn far_point_with(catalog: &Catalog, volume: VolumeId) -> Option<FarPoint> {
         .then(|| far_point_of(point.id))
 }
 
-fn is_receiver(record: &ProtectionRecord) -> bool {
-    matches!(
-        record.standing.role,
-        Role::Receiver | Role::FailingOver { .. }
-    )
+/// A point's age by this cluster's clock; none if that has gone back since.
+pub(super) fn age_ms(
+    catalog: &Catalog,
+    record: &ProtectionRecord,
+    id: PointId,
+    now_ms: u64,
+) -> Option<u64> {
+    let cut_ms = catalog
+        .point(record, id)
+        .map_or(id.at_ms, |it| catalog.point_time_ms(it));
+    (cut_ms <= now_ms.saturating_add(SKEW_MS)).then(|| now_ms.saturating_sub(cut_ms))
+}
+
+fn lacking_safeguards(catalog: &Catalog, record: &ProtectionRecord) -> Option<String> {
+    let end = match (catalog.level >= Level::FOURTH, record.details.peer_options) {
+        (false, _) => "This cluster",
+        (true, None) if record.heard.is_some() => "The peer",
+        (true, _) => return None,
+    };
+    Some(format!(
+        "{end} is below level 4. It may take a recreated volume for the old one, count a lost point as usable, delete a point under a reader, and keep a copy's old policy. Upgrade it."
+    ))
 }
 
 /// The peer's last announcement, if the peer follows this end.
@@ -158,8 +179,8 @@ fn receiving_peer(record: &ProtectionRecord) -> Option<&ProtectionState> {
 }
 
 fn newest_received(catalog: &Catalog, record: &ProtectionRecord) -> Option<PointId> {
-    match is_receiver(record) {
-        true => catalog.points(record).next_back().map(|it| it.id),
+    match record.standing.role.has_copies() {
+        true => catalog.usable_points(record).next_back().map(|it| it.id),
         false => receiving_peer(record)?.newest,
     }
 }
@@ -200,13 +221,18 @@ pub fn progress(
 
 /// One point.
 #[must_use]
-pub fn point(catalog: &Catalog, point: PointRecord) -> api::ProtectionPoint {
+pub fn point(
+    catalog: &Catalog,
+    record: &ProtectionRecord,
+    point: PointRecord,
+) -> api::ProtectionPoint {
     api::ProtectionPoint {
         number: point.id.number,
         at_ms: point.id.at_ms,
         snapshot: catalog.snapshot_name(point.snapshot),
         volumes: (catalog.snapshots.get(&point.snapshot)).map_or(0, |it| it.members.len() as u32),
         received_ms: point.received_ms,
+        flaw: catalog.describe_flaw(record, point),
     }
 }
 
@@ -242,7 +268,7 @@ fn longest_gap_ms(plan: &ProtectionPlan, now_ms: u64) -> u64 {
     gaps.max().unwrap_or(0)
 }
 
-fn plan(plan: &ProtectionPlan, now_ms: u64) -> api::ProtectionPlan {
+fn plan(plan: &ProtectionPlan, keep: Keep, now_ms: u64) -> api::ProtectionPlan {
     let (every_seconds, cron) = match &plan.pace {
         Pace::Every { seconds } => (Some(u64::from(*seconds)), None),
         Pace::Cron(expression) => (None, Some(expression.clone())),
@@ -260,6 +286,10 @@ fn plan(plan: &ProtectionPlan, now_ms: u64) -> api::ProtectionPlan {
         selector,
         keep: Some(plan.keep),
         keep_remote: Some(plan.keep_remote),
+        keep_hourly: Some(keep.hourly).filter(|it| *it > 0),
+        keep_daily: Some(keep.daily).filter(|it| *it > 0),
+        keep_weekly: Some(keep.weekly).filter(|it| *it > 0),
+        keep_monthly: Some(keep.monthly).filter(|it| *it > 0),
         rpo_target_seconds: Some(plan.rpo_ms_max.unwrap_or_else(usual_ms) / 1000),
     }
 }

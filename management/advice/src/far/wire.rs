@@ -1,9 +1,12 @@
 //! The JSON bodies of the routes under `/v1/peering`. This is a released format: fields are only added, with defaults.
 
 use isthmus_api::Secret;
-use isthmus_catalog::{Announcement, Contact, Fingerprint, PointId};
+use isthmus_catalog::{
+    Announcement, Contact, Fingerprint, IoLimits, PeerDetails, PointId, Standing, VolumeIdentity,
+};
 use isthmus_transfer::stream::Header;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Begins the reason of a stream's abort if the point can't be read now, but may be later.
 pub const UNAVAILABLE_PREFIX: &str = "the source must wait: ";
@@ -30,6 +33,9 @@ pub struct StateRequest {
     pub contact: Contact,
     /// The tag of the last answer. If nothing has changed since, the peer waits a few seconds for a change.
     pub known: Option<u32>,
+    /// The sender's failovers that the peer has not heard of: the protection's id, and the sender's standing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failovers: Vec<(u64, Standing)>,
 }
 
 /// The answer.
@@ -37,6 +43,9 @@ pub struct StateRequest {
 pub struct StateReply {
     /// The state.
     pub announcement: Announcement,
+    /// The rest of it; none below level 4.
+    #[serde(default)]
+    pub details: Option<PeerDetails>,
     /// Changes when it does.
     pub tag: u32,
 }
@@ -57,6 +66,23 @@ pub struct PointRequest {
 pub struct Manifest {
     /// For each, the header that its full stream would have.
     pub volumes: Vec<Header>,
+    /// The point's age by the sender's clock. Version 0.3 sends neither this nor the details.
+    #[serde(default)]
+    pub age_ms: Option<u64>,
+    /// By the volumes' ids in the headers.
+    #[serde(default)]
+    pub details: BTreeMap<u64, VolumeDetails>,
+}
+
+/// The facts about a volume that its stream's header lacks.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct VolumeDetails {
+    /// Its identity.
+    pub identity: VolumeIdentity,
+    /// False if it may be a copy from below level 4, which does not know its original's identity.
+    pub is_identity_known: bool,
+    /// Its limits.
+    pub io_limits: IoLimits,
 }
 
 /// Names one volume's part of a point at both ends.

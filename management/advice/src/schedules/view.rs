@@ -66,7 +66,10 @@ pub fn schedule(
     // If the leader is late, that is a time in the past.
     let next = calendar.as_ref().filter(|_| !record.is_suspended);
     let next = next.and_then(|it| it.next_after(record.settled_ms.unwrap_or(now_ms)));
-    let found = subjects::find(catalog, &record.plan.subjects).unwrap_or_default();
+    let mut found = subjects::find(catalog, &record.plan.subjects).unwrap_or_default();
+    if record.plan.repository().is_some() {
+        found = found.for_backup(catalog, &record.plan.subjects);
+    }
     let matched = found
         .volumes
         .iter()
@@ -81,7 +84,7 @@ pub fn schedule(
         suspended: record.is_suspended,
         matched,
         next: next.map(time),
-        snapshots: snapshots.count() as u64,
+        snapshots: (snapshots.count() + catalog.points_held_by(name).len()) as u64,
         space_bytes: None,
         succeeded: record.succeeded,
         failed: record.failed,

@@ -16,6 +16,9 @@ pub struct HeldImage {
     pub is_whole: bool,
     /// Its used and its exclusive bytes, once they are measured.
     pub sizes: Option<(u64, u64)>,
+    /// The offset of a block that this replica could not read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bad_offset: Option<u64>,
 }
 
 type Images = BTreeMap<(VolumeId, SnapshotId), HeldImage>;
@@ -51,6 +54,13 @@ impl Holdings {
         let all = (volume, SnapshotId(0))..=(volume, SnapshotId(u64::MAX));
         let images = self.0.get(&node).map(|images| images.range(all));
         images.into_iter().flatten().map(|(_, it)| it.snapshot)
+    }
+
+    /// The bad blocks that any node has met in a volume's images: the snapshot, and the offset.
+    pub fn bad_blocks(&self, volume: VolumeId) -> impl Iterator<Item = (SnapshotId, u64)> {
+        let all = (volume, SnapshotId(0))..=(volume, SnapshotId(u64::MAX));
+        let images = self.0.values().flat_map(move |it| it.range(all.clone()));
+        images.filter_map(|(_, it)| Some((it.snapshot, it.bad_offset?)))
     }
 
     /// Why nothing may be built on an image: an in-sync replica that answers lacks it, or none answers.

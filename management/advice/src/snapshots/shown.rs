@@ -46,7 +46,11 @@ pub fn snapshot(
         id: id.0,
         state,
         created_ms: record.created_ms,
-        schedule: record.schedule.clone(),
+        schedule: record
+            .schedule
+            .as_deref()
+            .or(record.holding_schedules().next())
+            .map(str::to_owned),
         holds: holds::shown(&facts.whole_catalog, id, record),
         read_at: (facts.observations.values())
             .filter_map(|it| it.said().filter(|it| it.snapshots_read.contains(&id.0)))

@@ -1,5 +1,7 @@
 //! What a one-node cluster says about the far copies that it receives and sends.
 
+mod points;
+
 use isthmus_advice::facts::Facts;
 use isthmus_advice::observation::Observation;
 use isthmus_advice::telemetry::NodeTelemetry;

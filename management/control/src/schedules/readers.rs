@@ -1,4 +1,4 @@
-//! The snapshots that clients are reading, which no schedule deletes.
+//! The snapshots that clients are reading, which no keep rule deletes.
 
 use crate::controller::View;
 use isthmus_engine::{NodeId, SnapshotId, Time};
@@ -10,7 +10,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// What each node last said, and when.
 #[derive(Debug, Default)]
-pub(super) struct Readers(BTreeMap<NodeId, (Time, BTreeSet<SnapshotId>)>);
+pub(crate) struct Readers(BTreeMap<NodeId, (Time, BTreeSet<SnapshotId>)>);
 
 impl Readers {
     pub fn hear(&mut self, view: &View<'_>) {

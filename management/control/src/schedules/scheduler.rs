@@ -103,7 +103,7 @@ impl Controller for Scheduler {
 fn ready_by_schedule(catalog: &Catalog) -> BTreeMap<&str, Vec<(SnapshotId, u64)>> {
     let mut taken: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for (id, record) in catalog.snapshots.iter().filter(|(_, it)| it.is_ready()) {
-        if let Some(schedule) = &record.schedule {
+        for schedule in record.holding_schedules().chain(record.schedule.as_deref()) {
             (taken.entry(schedule).or_default()).push((*id, record.created_ms));
         }
     }
@@ -185,12 +185,16 @@ impl Schedule<'_> {
         let subjects = &self.record.plan.subjects;
         let mut note = String::new();
         let volumes = subjects::find(view.catalog, subjects).and_then(|mut found| {
+            let is_backup = self.record.plan.repository().is_some();
+            if is_backup {
+                found = found.for_backup(view.catalog, subjects);
+            }
             if found.volumes.is_empty() {
                 return Err(match subjects {
                     Subjects::Named(_) => {
                         format!("none of its volumes exists: {}", found.lacking.join(", "))
                     }
-                    Subjects::Selected(selector) => format!("no volume has the labels {selector}"),
+                    Subjects::Selected(selector) => found.why_none(selector),
                 });
             }
             if !found.lacking.is_empty() {
@@ -199,9 +203,20 @@ impl Schedule<'_> {
                     found.lacking.join(", ")
                 );
             }
+            if !found.skipped_copies.is_empty() {
+                note = format!("skipped {} standby volumes", found.skipped_copies.len());
+            }
+            // A point exists already, so it needs no room and no pause between transfers.
+            if view.catalog.point_of_copies(&found.volumes).is_some() {
+                return Ok(found.volumes);
+            }
+            let is_busy = |id: VolumeId| {
+                view.catalog.intake_of(id).is_some()
+                    && (is_backup || view.catalog.point_of_copy(id).is_none())
+            };
             // A restore from outside may take days, and must not leave the other volumes unprotected.
             let (receiving, others): (BTreeSet<_>, BTreeSet<_>) =
-                (found.volumes.iter()).partition(|it| view.catalog.intake_of(**it).is_some());
+                (found.volumes.iter()).partition(|it| is_busy(**it));
             if !receiving.is_empty() && !others.is_empty() {
                 let names =
                     Vec::from_iter(receiving.iter().map(|it| &*view.catalog.volumes[it].name));
@@ -229,7 +244,12 @@ impl Schedule<'_> {
         taken: &[(SnapshotId, u64)],
     ) -> BTreeSet<SnapshotId> {
         let mut snapshots = retention::surplus_for_all(catalog, keep, &self.calendar, taken);
-        snapshots.retain(|id| !catalog.is_snapshot_needed(*id));
+        let is_own_hold = |id| {
+            catalog.snapshots[&id]
+                .holding_schedules()
+                .any(|it| it == self.name)
+        };
+        snapshots.retain(|id| !catalog.is_snapshot_needed(*id) || is_own_hold(*id));
         snapshots
     }
 
@@ -260,7 +280,7 @@ fn can_succeed(view: &View<'_>, volumes: &BTreeSet<VolumeId>) -> bool {
     let catalog = view.catalog;
     let is_there = |node| view.registered(node).is_some() && catalog.in_active_domain(node);
     let mut records = volumes.iter().filter_map(|id| catalog.volumes.get(id));
-    catalog.may_take_snapshot(volumes)
+    (catalog.may_take_snapshot(volumes) || catalog.point_of_copies(volumes).is_some())
         && records.all(
             |volume| match (volume.primary, volume.policy.on_peer_loss) {
                 (_, OnPeerLoss::Suspend) => volume.in_sync.iter().all(|it| is_there(it.node)),

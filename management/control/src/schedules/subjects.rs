@@ -1,6 +1,6 @@
 //! Which volumes a schedule means now.
 
-use isthmus_catalog::{Catalog, Subjects};
+use isthmus_catalog::{Catalog, Membership, Subjects};
 use isthmus_engine::VolumeId;
 use isthmus_notation::Selector;
 use std::collections::BTreeSet;
@@ -12,6 +12,35 @@ pub struct Found<'a> {
     pub volumes: BTreeSet<VolumeId>,
     /// Names that no volume has.
     pub lacking: Vec<&'a str>,
+    /// The far copies that a selector matches, but that are left out.
+    pub skipped_copies: BTreeSet<VolumeId>,
+}
+
+impl Found<'_> {
+    /// A backup has one snapshot. So its selector takes far copies only if it matches no other volume.
+    #[must_use]
+    pub fn for_backup(mut self, catalog: &Catalog, subjects: &Subjects) -> Self {
+        let (copies, others): (BTreeSet<_>, BTreeSet<_>) = self
+            .volumes
+            .iter()
+            .partition(|it| catalog.volumes[*it].is_standby);
+        if matches!(subjects, Subjects::Selected(_)) && !others.is_empty() {
+            self.volumes = others;
+            self.skipped_copies.extend(copies);
+        }
+        self
+    }
+
+    /// Why this selector has given no volume.
+    #[must_use]
+    pub fn why_none(&self, selector: &str) -> String {
+        match self.skipped_copies.is_empty() {
+            true => format!("no volume has the labels {selector:.200}"),
+            false => format!(
+                "only standby volumes have the labels {selector:.200}, and they need a usable point and level 4: see domain-ctl get protections"
+            ),
+        }
+    }
 }
 
 /// Finds the volumes.
@@ -39,13 +68,21 @@ pub fn find<'a>(catalog: &Catalog, subjects: &'a Subjects) -> Result<Found<'a>, 
             // A copy has its original's labels while it is being restored, and can't be snapshotted until then.
             let is_incomplete = |id: &VolumeId| {
                 let intake = catalog.intake_of(*id);
-                // A far copy has them too, and is being written most of the time.
-                catalog.volumes[id].is_standby
-                    || intake.is_some_and(|(_, it)| it.volumes.get(id).is_some_and(|it| it.is_new))
+                intake.is_some_and(|(_, it)| it.volumes.get(id).is_some_and(|it| it.is_new))
             };
-            found
-                .volumes
-                .extend(volumes.map(|(id, _)| *id).filter(|id| !is_incomplete(id)));
+            let is_current_copy = |id: VolumeId| {
+                catalog.point_of_copy(id).is_some()
+                    && catalog
+                        .protection_of(id)
+                        .is_some_and(|it| it.1.members[&id] == Membership::Current)
+            };
+            for (id, volume) in volumes {
+                if volume.is_standby && !is_current_copy(*id) {
+                    found.skipped_copies.insert(*id);
+                } else if !is_incomplete(id) {
+                    found.volumes.insert(*id);
+                }
+            }
         }
     }
     Ok(found)

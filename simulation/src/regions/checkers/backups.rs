@@ -108,7 +108,9 @@ impl World {
                 .filter(|it| it.id == id);
             // The data of a receiver's copy is no newer than the last transfer.
             let copy = (after.protection_of(image.volume)).filter(|(_, it)| {
-                it.standing.role == isthmus_catalog::Role::Receiver && !it.has_own_writes
+                it.standing.role == isthmus_catalog::Role::Receiver
+                    && !it.has_own_writes
+                    && !self.began_as_released(end)
             });
             let arrived_ms = copy.and_then(|(_, it)| after.points(it).next_back()?.received_ms);
             if let Some((newest, arrived_ms)) = newest

@@ -3,8 +3,11 @@
 
 use super::{Commit, Rule, Sight};
 use crate::regions::world::{ENDS, World};
-use isthmus_catalog::{PointId, PointRecord, ProtectionRecord};
+use isthmus_catalog::{Flaw, Level, PointId, PointRecord, ProtectionRecord};
 use std::collections::BTreeMap;
+
+/// The leader decides by reports, so a deletion that it proposed before a client came may still be committed. In nanoseconds.
+const READER_KNOWN_WITHIN: u64 = 1_000_000_000;
 
 #[derive(Default)]
 pub struct Keeping {
@@ -28,7 +31,12 @@ impl World {
             .find(|it| it.received_ms.is_some() && !old.contains(it))
         {
             self.checkers.keeping.last_transferred = Some(arrived.id);
-            if let Some(newest) = old.last().filter(|it| it.id.number >= arrived.id.number) {
+            if let Some(newest) = commit
+                .before
+                .usable_points(before)
+                .next_back()
+                .filter(|it| it.id.number >= arrived.id.number)
+            {
                 let what = format!(
                     "{}: point {} has arrived after point {}",
                     ENDS[commit.end], arrived.id.number, newest.id.number
@@ -37,19 +45,56 @@ impl World {
             }
         }
         // A source that is short of space gives up all points that it has cut.
-        let has_yielded = after.serves() && new.iter().all(|it| it.received_ms.is_some());
+        let has_yielded = after.serves()
+            && new.iter().all(|it| {
+                it.received_ms.is_some()
+                    || commit.after.snapshots[&it.snapshot]
+                        .holds
+                        .keys()
+                        .any(|it| it != ProtectionRecord::HOLD_TAG)
+            });
         for &point in old.iter().filter(|it| !new.contains(it)) {
             let is_unasked = self.is_deleted_unasked(commit, point);
+            let read_since = self
+                .disks
+                .readers
+                .lock()
+                .get(&(commit.end, point.snapshot))
+                .copied();
+            let is_automatic = is_unasked
+                && before.standing.role == after.standing.role
+                && commit.after.level >= Level::FOURTH;
+            if is_automatic && read_since.is_some_and(|it| it + READER_KNOWN_WITHIN < self.now) {
+                self.violate(
+                    Rule::Readers,
+                    format!(
+                        "{}: point {} is deleted under a reader",
+                        ENDS[commit.end], point.id.number
+                    ),
+                );
+            }
+            // It was lost or damaged, and has been fetched again.
+            if before.flaw(point).is_some() && commit.after.point(after, point.id).is_some() {
+                continue;
+            }
             self.checkers
                 .keeping
                 .gone
                 .entry(point.id)
-                .or_insert(is_unasked && !has_yielded);
+                .or_insert(is_unasked && !has_yielded && before.flaw(point).is_none());
             if is_unasked {
                 self.check_deletion(commit, after, point);
             }
         }
         let keeping = &mut self.checkers.keeping;
+        // A point that one end has lost is no base, even if it returns with a replica.
+        let is_lost = |id: &mut PointId| {
+            commit
+                .after
+                .point(after, *id)
+                .is_some_and(|it| matches!(after.flaw(it), Some(Flaw::Missing(_))))
+        };
+        keeping.last_transferred.take_if(is_lost);
         if let Some(id) = keeping
             .last_transferred
             .take_if(|it| keeping.gone.get(it) == Some(&true))
@@ -101,7 +146,7 @@ impl World {
         );
         let (newer, keep) = (
             after
-                .points(record)
+                .usable_points(record)
                 .filter(|it| it.snapshot > point.snapshot)
                 .count(),
             record.plan.keep_remote,

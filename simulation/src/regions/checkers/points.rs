@@ -5,7 +5,7 @@ use super::images::{self, Image};
 use super::{Commit, Rule, Sight};
 use crate::regions::content::difference;
 use crate::regions::world::{ENDS, World};
-use isthmus_catalog::{PointId, PointRecord, Role};
+use isthmus_catalog::{PointId, PointRecord};
 use isthmus_engine::VolumeId;
 use std::collections::BTreeMap;
 
@@ -58,8 +58,7 @@ impl World {
                 }
             }
         }
-        if let (Role::FailingOver { point, .. }, Role::Source) =
-            (before.standing.role, after.standing.role)
+        if let Some(point) = commit.failed_over_to()
             && let Some(point) = commit
                 .before
                 .points(before)
@@ -103,6 +102,43 @@ impl World {
         self.checkers.points.cut.get(&(point.id, original)).copied()
     }
 
+    /// A new copy has taken the name of an older one.
+    fn check_only_copy(&mut self, commit: Commit<'_>, copy: Image, original: Volume) {
+        let name = &commit.after.volumes[&copy.volume].name;
+        let mut renamed = commit
+            .after
+            .far
+            .protections
+            .values()
+            .flat_map(|it| &it.renamed);
+        let is_same = |id: VolumeId| {
+            let volume = (copy.installation, id);
+            *self
+                .checkers
+                .points
+                .originals
+                .get(&volume)
+                .unwrap_or(&volume)
+                == original
+        };
+        // A cluster that has gone back gives its volumes' numbers out again.
+        let has_gone_back = (0..2).any(|end| {
+            self.catalog(end).lineage.number() > 0
+                || self.ends[end].cluster.scenario().all_go_back()
+        });
+        if let Some((id, _)) =
+            renamed.find(|(id, old)| *old == name && is_same(**id) && !has_gone_back)
+        {
+            self.violate(
+                Rule::OneCopy,
+                format!(
+                    "{}: {name} is copied in full, although {id} is its copy",
+                    ENDS[copy.end]
+                ),
+            );
+        }
+    }
+
     fn check_received(&mut self, commit: Commit<'_>, point: PointRecord, copy: Image) {
         let Some(cut) = self.cut_for(commit, point, copy.volume) else {
             let what = format!(
@@ -129,7 +165,11 @@ impl World {
             "{}: point {} of {}",
             ENDS[copy.end], point.id.number, copy.volume
         );
-        if earlier.is_some_and(|it| it != original) {
+        let has_identities = !(0..2).any(|end| self.began_as_released(end));
+        if earlier.is_none() && has_identities {
+            self.check_only_copy(commit, copy, original);
+        }
+        if earlier.is_some_and(|it| it != original) && has_identities {
             self.violate(
                 Rule::Identity,
                 format!(

@@ -35,6 +35,7 @@ impl World {
         if before.standing.role != Role::Receiver
             || !after.standing.role.sends()
             || commit.is_forced()
+            || (self.checkers.may_both_serve && commit.failed_over_to().is_some())
         {
             return;
         }
@@ -69,7 +70,7 @@ impl World {
                 .carry_over((1 - end, original), (end, copy), promise);
             let [found, wanted] =
                 [&after.volumes[&copy], &other.volumes[&original]].map(|it| it.policy.on_peer_loss);
-            if found != wanted {
+            if found != wanted && !self.began_as_released(end) {
                 let what = format!(
                     "{}: {name} has the policy {found:?} instead of {wanted:?}",
                     ENDS[end]

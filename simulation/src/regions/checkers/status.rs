@@ -2,6 +2,7 @@
 //! both ends take writes.
 
 use super::Rule;
+use crate::regions::plan::Step;
 use crate::regions::world::{ENDS, Handle, PROTECTION, World};
 use isthmus_advice::far::view;
 use isthmus_api::{Protection, ProtectionRole};
@@ -11,12 +12,28 @@ use std::time::Duration;
 const PERIOD: Duration = Duration::from_secs(1);
 /// Longer than a poller needs to try every address of its peer.
 const TWO_SOURCES_LOOKS_MAX: u32 = 25;
+/// The same, and then for another node to do so.
+const UNHEARD_LOOKS_MAX: u32 = 30;
 
 /// Runs `status` at both ends, for as long as the run lasts.
 pub async fn watch(world: Handle) {
-    let mut unnoticed = 0;
+    let (mut unnoticed, mut unheard) = (0, [0; 2]);
     loop {
         sleep(PERIOD).await;
+        for (end, looks) in unheard.iter_mut().enumerate() {
+            *looks = if world.with(move |it| it.misses_a_route(end)).await {
+                *looks + 1
+            } else {
+                0
+            };
+            if *looks == UNHEARD_LOOKS_MAX {
+                let what = format!(
+                    "{} has called its peer unreachable for {looks} s, with a route to it",
+                    ENDS[end]
+                );
+                world.violate(Rule::Link, what).await;
+            }
+        }
         let is_unnoticed = world.with(|world| {
             let shown = [0, 1].map(|end| world.check_rpo(end));
             world.serve_unnoticed(&shown)
@@ -41,7 +58,11 @@ impl World {
 
     fn check_rpo(&mut self, end: usize) -> Option<Protection> {
         let shown = self.shown_protection(end)?;
-        let arrived_ms = shown.points.last().and_then(|it| it.received_ms);
+        let arrived_ms = shown
+            .points
+            .iter()
+            .rfind(|it| it.flaw.is_none())
+            .and_then(|it| it.received_ms);
         if let Some((rpo_ms, arrived_ms)) = shown.rpo_ms.zip(arrived_ms)
             && shown.role == ProtectionRole::Receiver
             && let age_ms = self.ends[end].cluster.wall_ms() - arrived_ms
@@ -54,6 +75,27 @@ impl World {
             self.violate(Rule::Rpo, what);
         }
         Some(shown)
+    }
+
+    /// The pairing must be the first one: a later one may have reached only one end.
+    fn misses_a_route(&self, end: usize) -> bool {
+        let is_first_pairing = !self
+            .plan
+            .steps
+            .iter()
+            .any(|it| matches!(it.step, Step::Unpair { .. } | Step::Reinstall { .. }));
+        let is_unreachable = self
+            .catalog(end)
+            .far
+            .peers
+            .values()
+            .any(|it| it.unreachable.is_some());
+        let has_route = |from| {
+            self.able_nodes(1 - end)
+                .into_iter()
+                .any(|to| self.has_route((end, from), (1 - end, to)))
+        };
+        is_first_pairing && is_unreachable && self.able_nodes(end).into_iter().any(has_route)
     }
 
     fn serve_unnoticed(&self, shown: &[Option<Protection>; 2]) -> bool {

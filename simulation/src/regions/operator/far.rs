@@ -75,7 +75,26 @@ impl Operator {
                 chooses_volumes: true,
             },
             Step::Sync => ProtectionCommand::Sync,
-            Step::Relocate => ProtectionCommand::Relocate(request),
+            Step::ReadPoint { for_us } => {
+                let read = (end, points.last()?.snapshot);
+                self.world
+                    .with(move |it| _ = it.disks.readers.lock().entry(read).or_insert(it.now))
+                    .await;
+                self.sleep_during_faults(for_us).await;
+                return self
+                    .world
+                    .with(move |it| it.disks.readers.lock().remove(&read).map(drop))
+                    .await;
+            }
+            Step::Suspend { for_us } => {
+                self.command(ProtectionCommand::Suspend(true)).await;
+                self.sleep_during_faults(for_us).await;
+                ProtectionCommand::Suspend(false)
+            }
+            Step::Relocate => {
+                self.unless_refused(roles::relocation(&catalog, PROTECTION, None, request))
+                    .await??
+            }
             Step::Demote => ProtectionCommand::Demote(request),
             Step::CancelRelocation => ProtectionCommand::CancelRelocation,
             Step::Confirm => ProtectionCommand::Confirm,

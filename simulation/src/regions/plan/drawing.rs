@@ -21,6 +21,15 @@ const DAMAGES: [Damage; 8] = [
 type Make = fn(&mut Random, Side, Micros) -> Vec<(Side, Step)>;
 
 const FAR: &[Make] = &[
+    |_, side, for_us| vec![(side, Step::ReadPoint { for_us })],
+    |_, side, for_us| vec![(side, Step::Suspend { for_us: for_us / 4 })],
+    |_, _, _| {
+        vec![
+            (Side::Source, Step::ExpandVolume),
+            (Side::Receiver, Step::FailOver { to_older: false }),
+            (Side::Receiver, Step::Reverse),
+        ]
+    },
     |random, _, _| {
         let (keep, by_label) = (1 + random.below(3) as u16, random.chance(2, 3));
         let is_selected = random.chance(1, 2);

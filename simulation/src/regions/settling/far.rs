@@ -5,7 +5,7 @@ use crate::regions::checkers::{Rule, images};
 use crate::regions::operator::{Operator, VOLUMES, insist, until};
 use crate::regions::plan::Step;
 use crate::regions::world::{ENDS, Handle, PROTECTION, World};
-use isthmus_catalog::{ProtectionCommand, ProtectionRecord, Role};
+use isthmus_catalog::{Level, ProtectionCommand, ProtectionRecord, Role};
 use std::time::Duration;
 
 /// Longer than the pause after transfers that have failed several times in a row.
@@ -17,6 +17,15 @@ pub async fn settle(east: &Operator, west: &Operator) -> Option<()> {
     let (world, ends) = (&east.world, [east, west]);
     for operator in ends {
         let end = operator.end;
+        if world
+            .with(move |it| {
+                it.protection(end)
+                    .is_some_and(|it| it.details.options.is_suspended)
+            })
+            .await
+        {
+            insist(|| operator.command(ProtectionCommand::Suspend(false))).await;
+        }
         if world
             .with(move |it| it.protection(end).is_some_and(|it| it.is_demoted))
             .await
@@ -177,7 +186,11 @@ impl Operator {
             .with(move |it| Some(it.protection(1 - end)?.last_number))
             .await?;
         self.other().command(ProtectionCommand::Sync).await;
-        let newest = move |it: &World| it.catalog(end).points(it.protection(end)?).next_back();
+        let newest = move |it: &World| {
+            it.catalog(end)
+                .usable_points(it.protection(end)?)
+                .next_back()
+        };
         let has_arrived = move |it: &World| newest(it).is_some_and(|it| it.id.number > last);
         // The volumes that do not exist are always named.
         let is_explained = |it: &World| {
@@ -210,10 +223,9 @@ impl Operator {
         let (world, end) = (&self.world, self.end);
         let claimed = world.with(move |world| {
             let (catalog, record) = (world.catalog(end), world.protection(end)?);
-            let point = catalog
-                .points(record)
-                .next_back()
-                .filter(|_| record.standing.role == Role::Receiver)?;
+            let point = catalog.usable_points(record).next_back().filter(|_| {
+                record.standing.role == Role::Receiver && catalog.level >= Level::FOURTH
+            })?;
             Some((
                 point.id.number,
                 world.images_of(end, catalog, point.snapshot),

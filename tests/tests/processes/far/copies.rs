@@ -130,7 +130,8 @@ fn volumes_and_clones_join_and_leave_a_selector() {
     sync_and_compare(near, far, &[DEMO]);
     sync(near, far);
     // The last point of a former copy stays, whatever the keep rule says.
-    let kept = sync(near, far).points;
+    sync(near, far);
+    let kept = until(far, |it| it.points.len() <= 3).points;
     assert_eq!(Vec::from_iter(kept.iter().map(|it| it.volumes)), [2, 1, 1]);
     run(far, "delete volume twin");
     sync_and_compare(near, far, &[DEMO]);

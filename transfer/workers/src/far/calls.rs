@@ -49,11 +49,6 @@ pub async fn peer_digests(
     peer: Pairing,
     request: ImageRequest,
 ) -> Result<Digests, String> {
-    let asked = async {
-        PeerClient::of(own, &peer)
-            .await?
-            .call(endpoints::peering_digests::PATH, &request)
-            .await
-    };
+    let asked = super::relay::call(own, &peer, endpoints::peering_digests::PATH, &request);
     asked.await.map_err(|it| format!("at the peer: {it}"))
 }

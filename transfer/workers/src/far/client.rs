@@ -9,8 +9,8 @@ use http::StatusCode;
 use isthmus_api::{ApiError, fallback};
 use isthmus_catalog::Pairing;
 use isthmus_runtime::timeout;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -21,7 +21,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(11);
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
 /// Why a request has failed. The texts are for people.
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error, Serialize, Deserialize)]
 pub enum PeerError {
     /// No node could answer. It may pass.
     #[error("{0}")]
@@ -91,11 +91,7 @@ impl PeerClient {
         message: &impl Serialize,
     ) -> Result<T, PeerError> {
         let body = whole(self.send(path, message).await?).await?;
-        serde_json::from_slice(&body).map_err(|it| {
-            PeerError::Refused(format!(
-                "this version does not understand its answer ({it}): upgrade this cluster"
-            ))
-        })
+        serde_json::from_slice(&body).map_err(not_understood)
     }
 
     /// Sends a message to one node after another, until one decides.
@@ -164,6 +160,13 @@ pub async fn piece(response: &mut Response) -> Result<Option<Bytes>, PeerError> 
 /// What a peer's token is sealed for.
 pub fn purpose(cluster_id: u64) -> String {
     format!("peer {cluster_id:016x}")
+}
+
+/// The error for an answer that can't be parsed.
+pub fn not_understood(error: serde_json::Error) -> PeerError {
+    PeerError::Refused(format!(
+        "this version does not understand its answer ({error}): upgrade this cluster"
+    ))
 }
 
 async fn whole(mut response: Response) -> Result<Vec<u8>, PeerError> {

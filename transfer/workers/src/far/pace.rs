@@ -56,7 +56,6 @@ impl Pace {
         while let Some(wait) = self.debt(own) {
             sleep(wait.min(PERIOD)).await;
         }
-        self.note_activity();
     }
 
     /// Reports a volume's done and total bytes.
@@ -70,7 +69,7 @@ impl Pace {
             .update(|it| (it.done_bytes, it.total_bytes) = sums);
     }
 
-    /// Reports work that moves no data.
+    /// Reports useful work. A keep-alive is none.
     pub fn note_activity(&self) {
         self.report
             .update(|it| (it.activity, it.obstacle) = (it.activity + 1, None));

@@ -1,8 +1,7 @@
 //! One data node asks a peer for its state, commits what has changed, and begins the transfers that are due.
-//!
-//! It is the first of those that it has a session with. Two may do so for a while: each command is checked against the catalog.
 
-use super::client::{PeerClient, PeerError};
+use super::client::PeerError;
+use super::{relay, turn};
 use crate::commit::{CommitError, Patience};
 use crate::node::Node;
 use crate::seams::{Observer, ProposeError};
@@ -12,7 +11,8 @@ use isthmus_advice::far::{plan, transfer};
 use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints;
 use isthmus_catalog::{
-    Catalog, Cause, Command, Contact, FarCommand, Pairing, PeerCommand, PointId, ProtectionCommand,
+    Catalog, Cause, Command, Contact, FarCommand, Level, Pairing, PeerCommand, PointId,
+    ProtectionCommand, Relation, Role, Standing,
 };
 use isthmus_runtime::{Instant, now_ms, sleep};
 use std::sync::Arc;
@@ -52,7 +52,12 @@ impl Poller {
                 surveyed_at = Some(Instant::now());
             }
             let (asked_ms, contact) = (now_ms(), self.own_contact(cluster, &catalog));
-            match self.hear(&pairing, StateRequest { contact, known }).await {
+            let request = StateRequest {
+                contact,
+                known,
+                failovers: unheard_failovers(&catalog, &pairing),
+            };
+            match self.hear(&pairing, request).await {
                 Ok(tag) => (known, failing_since_ms) = (Some(tag), None),
                 Err(why) => {
                     let since_ms = *failing_since_ms.get_or_insert(asked_ms);
@@ -74,19 +79,18 @@ impl Poller {
     }
 
     async fn hear(&self, pairing: &Pairing, request: StateRequest) -> Result<u32, String> {
-        let asked = async {
-            PeerClient::of(&self.own, pairing)
-                .await?
-                .call(endpoints::peering_state::PATH, &request)
-                .await
+        let asked = relay::call(&self.own, pairing, endpoints::peering_state::PATH, &request);
+        let StateReply {
+            announcement,
+            details,
+            tag,
+        } = asked.await.map_err(|it| it.to_string())?;
+        let heard = match details.filter(|_| self.own.kvdb.catalog().level >= Level::FOURTH) {
+            Some(details) => PeerCommand::HeardInDetail(pairing.cluster_id, announcement, details),
+            None => PeerCommand::Heard(pairing.cluster_id, announcement),
         };
-        let StateReply { announcement, tag } =
-            asked.await.map_err(|it: PeerError| it.to_string())?;
-        self.commit(FarCommand::Peer(
-            self.name.clone(),
-            PeerCommand::Heard(pairing.cluster_id, announcement),
-        ))
-        .await?;
+        self.commit(FarCommand::Peer(self.name.clone(), heard))
+            .await?;
         Ok(tag)
     }
 
@@ -117,7 +121,7 @@ impl Poller {
         point: PointId,
     ) -> Option<()> {
         let base = catalog
-            .points(catalog.protection(name).ok()?)
+            .present_points(catalog.protection(name).ok()?)
             .next_back()
             .map(|it| it.id);
         let request = PointRequest {
@@ -125,21 +129,23 @@ impl Poller {
             point,
             base,
         };
-        let client = PeerClient::of(&self.own, pairing).await.ok()?;
-        let manifest: Manifest = match client.call(endpoints::peering_point::PATH, &request).await {
+        let (asked_ms, asked) = (
+            now_ms(),
+            relay::call(&self.own, pairing, endpoints::peering_point::PATH, &request),
+        );
+        let manifest: Manifest = match asked.await {
             Ok(manifest) => manifest,
             Err(PeerError::Refused(why)) => return self.note_problem(name, &why).await,
             // `listen` hears why: of a newer point, or that the peer can't be reached.
             Err(_) => return None,
         };
         let catalog = self.own.kvdb.catalog();
+        let record = catalog.protection(name).ok()?;
         // A snapshot of the copies takes only a moment, and is no problem.
-        if (catalog.protection(name).ok()?.members.keys())
-            .any(|it| catalog.snapshots.cutting(*it).is_some())
-        {
+        if (record.members.keys()).any(|it| catalog.snapshots.cutting(*it).is_some()) {
             return None;
         }
-        let command = transfer::plan(&catalog, name, point, &manifest);
+        let command = transfer::plan(&catalog, (name, record), point, (&manifest, asked_ms));
         match self
             .commit(FarCommand::Protection(name.to_owned(), command))
             .await
@@ -160,15 +166,12 @@ impl Poller {
 
     /// The catalog and the pairing, if it is this node's turn to ask.
     fn turn(&self) -> Option<(Arc<Catalog>, Pairing)> {
-        let (catalog, me) = (self.own.kvdb.catalog(), self.own.id);
-        let is_there = |node| node == me || self.own.sessions.is_connected(node);
-        let first = (catalog.nodes.keys().copied())
-            .find(|it| catalog.is_data_node(*it) && catalog.in_active_domain(*it) && is_there(*it));
+        let catalog = self.own.kvdb.catalog();
         let pairing = catalog
             .far
             .peers
             .get(&self.name)
-            .filter(|_| first == Some(me))?
+            .filter(|_| turn::is_own(&self.own))?
             .pairing
             .clone();
         Some((catalog, pairing))
@@ -205,4 +208,20 @@ impl Poller {
             Err(error) => Err(error.to_string()),
         }
     }
+}
+
+/// These go with the request, because the peer may be unable to ask.
+fn unheard_failovers(catalog: &Catalog, pairing: &Pairing) -> Vec<(u64, Standing)> {
+    let unheard = catalog
+        .far
+        .shared_with(pairing.cluster_id)
+        .filter(|(_, record)| {
+            record.standing.role.sends()
+                && record.peer_state().is_some_and(|(theirs, relation)| {
+                    theirs.standing.role == Role::Source && relation != Relation::Same
+                })
+        });
+    unheard
+        .map(|(_, it)| (it.id, it.standing.clone()))
+        .collect()
 }

@@ -1,10 +1,12 @@
 //! The worker of a transfer: makes each volume equal to its part of the peer's point.
 //!
-//! A volume that equals its newest point gets the changes since then. Any other is compared by content. A lost link is retried for as long
-//! as it takes, from the last frame; the job shows as blocked meanwhile.
+//! A volume that equals its newest point gets the changes since then. Any other, or one with a bad block, is compared by content. If only
+//! another node reaches the peer, the job moves there. A lost link is retried for as long as it takes, from the last frame; the job shows
+//! as blocked meanwhile.
 
 use super::client::{self, PeerClient, PeerError};
 use super::pace::Pace;
+use super::{inspection, relay};
 use crate::commit::Patience;
 use crate::node::Node;
 use crate::seams::Pool;
@@ -13,13 +15,14 @@ use crate::transfers::stream_job;
 use crate::transfers::writing::{VolumeWriter, commit_step};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use isthmus_advice::far::transfer::image_name;
-use isthmus_advice::far::wire::{ImageName, ImageRequest, UNAVAILABLE_PREFIX};
+use isthmus_advice::far::wire::{ImageName, ImageRequest, PointRequest, UNAVAILABLE_PREFIX};
+use isthmus_advice::snapshots::held::Holdings;
 use isthmus_advice::streams::provenance;
 use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints;
 use isthmus_catalog::{
-    Catalog, Command, FarCommand, IntakeSource, IntakeStep, IntakeVolume, JobId, PointId,
-    ProtectionCommand,
+    Catalog, Command, FarCommand, IntakeSource, IntakeStep, IntakeVolume, JobCommand, JobId,
+    JobStage, PointId, ProtectionCommand,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -28,6 +31,7 @@ use isthmus_transfer::digests::{differing, digests};
 use isthmus_transfer::stream::receive::is_unchanged;
 use isthmus_transfer::stream::{Decoder, Header, Item, Record, StreamError};
 use isthmus_transfer::{Image, Target, VolumeError};
+use serde::de::IgnoredAny;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +49,8 @@ struct Worker {
     peer: u64,
     point: PointId,
     pace: Pace,
+    /// Held while one of its volumes looks for a route.
+    route_search: tokio::sync::Mutex<()>,
 }
 
 /// One volume's transfer. All below `position` is with the writer.
@@ -88,6 +94,9 @@ async fn run(own: Arc<Node>, job: (JobId, u64)) {
     let Some(worker) = Worker::new(own, job) else {
         return;
     };
+    if relay::of(&worker.own, worker.peer).is_some() {
+        worker.move_to_a_route().await;
+    }
     loop {
         match worker.receive_all().await {
             Ok(()) => return,
@@ -116,6 +125,7 @@ impl Worker {
             peer,
             point,
             pace,
+            route_search: tokio::sync::Mutex::default(),
         })
     }
 
@@ -129,9 +139,16 @@ impl Worker {
         else {
             return Ok(());
         };
+        let holdings = inspection::holdings(
+            &self.own,
+            &catalog,
+            intake.volumes.keys().copied().collect(),
+        )
+        .await;
         let left = intake.volumes.iter().filter(|(_, it)| !it.is_done);
-        let each =
-            Vec::from_iter(left.map(|(id, planned)| self.receive(&catalog, *id, planned.clone())));
+        let each = Vec::from_iter(
+            left.map(|(id, planned)| self.receive((&catalog, &holdings), *id, planned.clone())),
+        );
         stream::iter(each)
             .buffer_unordered(VOLUMES_AT_ONCE)
             .try_collect::<()>()
@@ -154,7 +171,7 @@ impl Worker {
 
     async fn receive(
         &self,
-        catalog: &Catalog,
+        (catalog, holdings): (&Catalog, &Holdings),
         id: VolumeId,
         planned: IntakeVolume,
     ) -> Result<(), Error> {
@@ -163,10 +180,11 @@ impl Worker {
             &self.own,
             id,
             before.ok_or_else(|| failed("a volume was deleted"))?.before,
-        );
+        )
+        .without_absent_replicas();
         let mut method = match planned.is_new {
             true => Method::Stream(None),
-            false => self.choose_method(catalog, id, &before).await?,
+            false => self.choose_method((catalog, holdings), id, &before).await?,
         };
         let writer = VolumeWriter::new(Arc::clone(&self.own), self.job.0, self.job.1, id);
         let mut part = Part {
@@ -178,19 +196,28 @@ impl Worker {
             data_bytes: 0,
             counted: None,
         };
-        let mut aborts = 0;
+        // `unreadable_since`: the peer's newest point when it first could not read this one.
+        let (mut aborts, mut unreadable_since) = (0, None);
         loop {
-            let start = part.position;
+            let (start, newest) = (part.position, self.newest_offered());
             let result = match method {
                 Method::Stream(base) => part.fetch(base, None).await,
                 Method::Compare => part.compare(&before).await,
             };
-            aborts = if part.position > start { 0 } else { aborts };
+            if part.position > start {
+                (aborts, unreadable_since) = (0, None);
+            }
             let why = match (result, method) {
                 (Ok(()), _) => return Ok(part.writer.done().await?),
                 (Err(Error::Stream(StreamError::Aborted(why))), _)
                     if why.starts_with(UNAVAILABLE_PREFIX) =>
                 {
+                    // The source's replicas work, since they have cut another point. So this one is lost.
+                    if newest > *unreadable_since.get_or_insert(self.newest_offered()) {
+                        return Err(failed(&format!(
+                            "the source has a newer point, and can't read this one ({why})"
+                        )));
+                    }
                     why
                 }
                 // The peer can't read the base, or the point.
@@ -206,6 +233,7 @@ impl Worker {
                     error.to_string()
                 }
                 (Err(Error::Peer(PeerError::Unreachable(why))), _) => {
+                    self.move_to_a_route().await;
                     format!("the peer can't be reached: {why}")
                 }
                 (Err(error), _) => return Err(error),
@@ -218,7 +246,7 @@ impl Worker {
     /// Content that is in no point is kept before it is overwritten.
     async fn choose_method(
         &self,
-        catalog: &Catalog,
+        (catalog, holdings): (&Catalog, &Holdings),
         id: VolumeId,
         before: &ImageReader,
     ) -> Result<Method, Error> {
@@ -238,11 +266,16 @@ impl Worker {
             };
         }
         let base = catalog
-            .points(record)
-            .rfind(|it| catalog.snapshots[&it.snapshot].members.contains_key(&id));
+            .present_points(record)
+            .rfind(|it| catalog.covers(*it, id));
         if let Some(base) = base
             && self.equals(before, id, base.snapshot).await?
         {
+            for offset in inspection::suspects(record, holdings, id) {
+                if inspection::is_bad(before, offset).await? {
+                    return Ok(Method::Compare);
+                }
+            }
             return Ok(Method::Stream(Some(image_name(catalog, base, id))));
         }
         if Mutation::OverwriteDivergedWrites.is_on() {
@@ -271,6 +304,53 @@ impl Worker {
             }
         }
         image.changes(None, 0).await.map(|_| false)
+    }
+
+    fn newest_offered(&self) -> Option<PointId> {
+        self.own
+            .kvdb
+            .catalog()
+            .protection(&self.protection)
+            .ok()?
+            .heard
+            .as_ref()?
+            .newest
+    }
+
+    /// Gives the job to another node, if that reaches the peer and this one does not. The supervisor then ends this worker.
+    async fn move_to_a_route(&self) -> Option<()> {
+        let _only_one = self.route_search.try_lock().ok()?;
+        let (catalog, (job, fence)) = (self.own.kvdb.catalog(), self.job);
+        let (record, (_, peer)) = (
+            catalog.protection(&self.protection).ok()?,
+            catalog.far.peer_with_id(self.peer)?,
+        );
+        let base = catalog.present_points(record).next_back().map(|it| it.id);
+        let request = PointRequest {
+            protection: self.protection.clone(),
+            point: self.point,
+            base,
+        };
+        // Any answer shows a route.
+        let _ = relay::call::<IgnoredAny>(
+            &self.own,
+            &peer.pairing,
+            endpoints::peering_point::PATH,
+            &request,
+        )
+        .await;
+        let (worker, stage) = (Some(relay::of(&self.own, self.peer)?), JobStage::Writing);
+        let command = Command::Job(JobCommand::Advance {
+            job,
+            fence,
+            stage,
+            worker,
+            is_blocked: false,
+        });
+        self.own
+            .commit(self.own.cause_of(job), command, Patience::Brief)
+            .await
+            .ok()
     }
 
     async fn client(&self) -> Result<PeerClient, PeerError> {
@@ -317,7 +397,11 @@ impl Part<'_> {
             self.advance(changes.next.unwrap_or(bytes)).await?;
             worker.pace.note_activity();
         }
-        Ok(())
+        // A copy that has grown is larger than its original.
+        Ok(self
+            .writer
+            .zero(bytes, before.bytes().saturating_sub(bytes))
+            .await?)
     }
 
     /// Writes one stream, from the position on.
@@ -336,7 +420,9 @@ impl Part<'_> {
         while let Some(piece) = client::piece(&mut response).await? {
             worker.pace.take(&worker.own, piece.len()).await;
             decoder.push(&piece);
+            let (start, mut is_inside_frame) = (self.position, true);
             while let Some(item) = decoder.next_item()? {
+                is_inside_frame = false;
                 match item {
                     Item::Header(header, _) => self.check_header(&header, &request)?,
                     Item::Frame(frame) => {
@@ -355,6 +441,9 @@ impl Part<'_> {
                     }
                     Item::Trailer(_) => {}
                 }
+            }
+            if is_inside_frame || self.position > start {
+                worker.pace.note_activity();
             }
         }
         Ok(decoder.finish()?)

@@ -1,4 +1,5 @@
-//! Answers a peer. It can read only the points of protections that it shares, and change only which of them are kept for it.
+//! Answers a peer. It can read only the points of protections that it shares, choose which of them are kept for it, and announce a
+//! failover.
 
 use super::calls::own_digests;
 use crate::commit::Patience;
@@ -10,8 +11,8 @@ use isthmus_advice::far::{plan, transfer, view};
 use isthmus_advice::rejection::{Rejection, RejectionKind};
 use isthmus_api::ApiError;
 use isthmus_catalog::{
-    Announcement, Catalog, Cause, Command, FarCommand, Fingerprint, PeerCommand, PeerRecord,
-    ProtectionCommand,
+    Announcement, Catalog, Cause, Command, FarCommand, Fingerprint, Level, PeerCommand,
+    PeerDetails, PeerRecord, ProtectionCommand,
 };
 use isthmus_runtime::{now_ms, timeout};
 use isthmus_transfer::digests::Digests;
@@ -61,12 +62,23 @@ impl Asker {
             PeerCommand::Introduced(cluster_id, request.contact),
         );
         self.commit(command).await?;
+        // While this cluster's own requests are answered, those bring the whole state, and in order.
+        if self.catalog.level >= Level::FOURTH && self.record.unreachable.is_some() {
+            for (name, record) in Vec::from_iter(self.catalog.far.shared_with(cluster_id)) {
+                if let Some((id, standing)) = request.failovers.iter().find(|it| it.0 == record.id)
+                {
+                    let told = ProtectionCommand::Told(*id, standing.clone());
+                    self.commit(FarCommand::Protection(name.clone(), told))
+                        .await?;
+                }
+            }
+        }
 
         let state = |catalog: &Catalog| {
             catalog
                 .far
                 .peer_with_id(cluster_id)
-                .map(|it| catalog.announcement(it.1))
+                .map(|it| (catalog.announcement(it.1), catalog.details_for(it.1)))
         };
         let (first, mut catalog) = (state(&self.catalog), self.catalog);
         let is_receiving = |catalog: &Catalog| {
@@ -92,8 +104,8 @@ impl Asker {
             // Without a change, the peer gets the same state again.
             let _ = timeout(within, changed).await;
         }
-        let mut announcement = state(&catalog).ok_or_else(removed)?;
-        let tag = tag(&announcement);
+        let newest = state(&catalog).ok_or_else(removed)?;
+        let (tag, (mut announcement, details)) = (tag(&newest), newest);
         announcement.bytes_per_second_max = isthmus_control::far::own_limit(&self.record, now_ms());
         if is_receiving(&catalog) && Some(tag) == request.known {
             let observations = observer.observe().await;
@@ -106,7 +118,11 @@ impl Asker {
                 );
             }
         }
-        Ok(StateReply { announcement, tag })
+        Ok(StateReply {
+            announcement,
+            details,
+            tag,
+        })
     }
 
     /// The volumes of a point, which is kept for the peer from now on.
@@ -117,7 +133,7 @@ impl Asker {
             base,
         } = request;
         self.check_shared(&protection)?;
-        let manifest = transfer::manifest(&self.catalog, &protection, point)?;
+        let manifest = transfer::manifest(&self.catalog, &protection, point, now_ms())?;
         self.commit(FarCommand::Protection(
             protection,
             ProtectionCommand::Read { point, base },
@@ -129,7 +145,12 @@ impl Asker {
     /// A page of the hashes of an image.
     pub async fn digests(self, request: ImageRequest) -> Result<Digests, Rejection> {
         self.check_shared(&request.protection)?;
-        let (image, _) = transfer::source(&self.catalog, &request)?;
+        // The asker's copy may be larger, and then asks beyond the end.
+        let whole = ImageRequest {
+            offset: 0,
+            ..request.clone()
+        };
+        let (image, _) = transfer::source(&self.catalog, &whole)?;
         let keep = ProtectionCommand::Verify(request.image.point);
         self.commit(FarCommand::Protection(request.protection, keep))
             .await?;
@@ -176,8 +197,8 @@ impl Asker {
     }
 }
 
-fn tag(announcement: &Announcement) -> u32 {
-    crc32fast::hash(&serde_json::to_vec(announcement).unwrap_or_default())
+fn tag(state: &(Announcement, Option<PeerDetails>)) -> u32 {
+    crc32fast::hash(&serde_json::to_vec(state).unwrap_or_default())
 }
 
 fn removed() -> Rejection {

@@ -21,6 +21,8 @@ const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
 /// The data is counted for this long at most. Without the count, progress is shown by offset.
 const COUNT_WITHIN: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// A peer is told after this time that its point can't be read. It asks again, and may learn that the point is lost.
+const PEER_STALL_MAX: Duration = Duration::from_secs(4);
 /// Records that are encoded together, of 1 MiB at most.
 const BATCH_MAX: usize = 8;
 /// An export's worker never changes.
@@ -147,20 +149,21 @@ impl Export {
             }
             match error {
                 None => {}
+                // A peer asks again. Only if the base alone is unreadable should it do without the base.
+                Some(VolumeError::Unavailable(why))
+                    if self.transfer.is_none()
+                        && read_at.elapsed() >= PEER_STALL_MAX
+                        && (base.is_none()
+                            || image.changes(None, self.position).await.is_err()) =>
+                {
+                    return Err(format!("{UNAVAILABLE_PREFIX}{why}"));
+                }
                 Some(VolumeError::Unavailable(why)) if read_at.elapsed() < STALL_MAX => {
                     if let Some(transfer) = &self.transfer {
                         transfer.update(|it| it.obstacle = Some(why));
                     }
                     batches = send::records(image, base, self.position).ready_chunks(BATCH_MAX);
                     sleep(RETRY_PAUSE).await;
-                }
-                // A peer asks again. Only if the base alone is unreadable should it do without the base.
-                Some(VolumeError::Unavailable(why))
-                    if self.transfer.is_none()
-                        && (base.is_none()
-                            || image.changes(None, self.position).await.is_err()) =>
-                {
-                    return Err(format!("{UNAVAILABLE_PREFIX}{why}"));
                 }
                 Some(error) => return Err(error.to_string()),
             }

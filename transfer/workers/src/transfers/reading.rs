@@ -29,6 +29,7 @@ pub struct ImageReader {
     snapshot: SnapshotId,
     bytes: u64,
     avoided_until: Mutex<BTreeMap<NodeId, Instant>>,
+    waits_for_absent: bool,
 }
 
 impl ImageReader {
@@ -41,6 +42,7 @@ impl ImageReader {
             snapshot,
             bytes,
             avoided_until,
+            waits_for_absent: true,
         }
     }
 
@@ -48,6 +50,15 @@ impl ImageReader {
     pub fn of(own: &Arc<Node>, volume: VolumeId, snapshot: SnapshotId) -> ImageReader {
         let bytes = isthmus_advice::streams::image_bytes(&own.kvdb.catalog(), snapshot, volume);
         ImageReader::new(Arc::clone(own), volume, snapshot, bytes)
+    }
+
+    /// For data that can be fetched again: a block is bad once every in-sync replica says so, even if an absent one may have it.
+    #[must_use]
+    pub fn without_absent_replicas(self) -> ImageReader {
+        ImageReader {
+            waits_for_absent: false,
+            ..self
+        }
     }
 
     /// The nodes to ask, best first.
@@ -84,13 +95,13 @@ impl ImageReader {
         F: Future<Output = Result<T, Failure>>,
     {
         let catalog = self.own.kvdb.catalog();
-        let (mut reasons, mut bad_copies) = (Vec::new(), 0);
+        let (mut reasons, mut bad_copies) = (Vec::new(), Vec::new());
         for node in self.holders(&catalog)? {
             let begun = Instant::now();
             let why = match ask(node).await {
                 Ok(answer) => return Ok(answer),
                 Err(Failure::Unreadable(why)) => {
-                    bad_copies += 1;
+                    bad_copies.push(node);
                     why
                 }
                 Err(Failure::Unable(why)) => {
@@ -111,12 +122,14 @@ impl ImageReader {
             catalog.snapshot_name(self.snapshot),
             reasons.join("; ")
         );
-        Err(
-            match record.is_some_and(|it| it.replicas.len() == bad_copies) {
-                true => VolumeError::Failed(text),
-                false => VolumeError::Unavailable(text),
-            },
-        )
+        let is_bad = record.is_some_and(|it| match self.waits_for_absent {
+            true => it.replicas.len() == bad_copies.len(),
+            false => it.in_sync.iter().all(|it| bad_copies.contains(&it.node)),
+        });
+        Err(match is_bad {
+            true => VolumeError::Failed(text),
+            false => VolumeError::Unavailable(text),
+        })
     }
 
     async fn read_piece(&self, node: NodeId, offset: u64, length: u64) -> Result<Bytes, Failure> {

@@ -4,9 +4,10 @@
 use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, cut};
 use crate::command::Cause;
+use crate::level::Level;
 use crate::record::{
-    Announcement, Catalog, Direction, Far, Lineage, PeerRecord, ProtectionRecord, ProtectionState,
-    Relation, Role, Standing,
+    Announcement, Catalog, Direction, Far, Lineage, PeerDetails, PeerRecord, ProtectionOptions,
+    ProtectionRecord, ProtectionState, Relation, Role, Standing,
 };
 
 /// A higher number of a point would leave too few for later ones.
@@ -30,16 +31,35 @@ impl Catalog {
         }
     }
 
+    /// The details that go with the announcement; none below level 4.
+    #[must_use]
+    pub fn details_for(&self, peer: &PeerRecord) -> Option<PeerDetails> {
+        let shared = self.far.shared_with(peer.pairing.cluster_id);
+        (self.level >= Level::FOURTH).then(|| PeerDetails {
+            installation: self.domains.values().next().map_or(0, |it| it.created_ms),
+            options: shared
+                .map(|(name, it)| (name.clone(), it.details.options))
+                .collect(),
+        })
+    }
+
     fn protection_state(&self, record: &ProtectionRecord) -> ProtectionState {
+        // A source's point with a bad block can still be sent if that block has not changed.
+        let newest = match record.standing.role.has_copies() {
+            true => self.usable_points(record).next_back(),
+            false => self.present_points(record).next_back(),
+        };
+        let is_unaware =
+            record.details.options.is_suspended && record.details.peer_options.is_none();
         ProtectionState {
             id: record.id,
             plan: record.plan.clone(),
             standing: record.standing.clone(),
             is_doubted: record.is_doubted,
             is_demoted: record.is_demoted,
-            newest: self.points(record).next_back().map(|it| it.id),
+            newest: newest.map(|it| it.id),
             newest_received: self
-                .points(record)
+                .present_points(record)
                 .rfind(|it| it.received_ms.is_some())
                 .map(|it| it.id),
             receiving: record.transfer.map(|it| it.point),
@@ -47,7 +67,9 @@ impl Catalog {
             last_transfer: record.last_transfer,
             request: record.request,
             answer: record.answer.clone(),
-            problem: record.problem.clone(),
+            problem: is_unaware
+                .then(|| "it is suspended".to_owned())
+                .or_else(|| self.transfer_problem(record)),
         }
     }
 
@@ -55,7 +77,7 @@ impl Catalog {
         &mut self,
         peer_name: &str,
         cluster_id: u64,
-        said: &Announcement,
+        (said, details): (&Announcement, Option<&PeerDetails>),
         cause: &Cause,
     ) -> Result<Outcome, Refusal> {
         said.check()?;
@@ -74,6 +96,15 @@ impl Catalog {
             said.bytes_per_second_max,
             None,
         );
+        // An earlier version does not name its installation, but a new one has to pair again.
+        let pairing = peer
+            .pairing
+            .admits
+            .0
+            .first_chunk()
+            .copied()
+            .map_or(0, u64::from_le_bytes);
+        let installation = details.map_or(pairing, |it| it.installation);
         peer.refused.clear();
         peer.ended
             .retain(|id| said.protections.values().any(|it| it.id == *id));
@@ -83,27 +114,10 @@ impl Catalog {
             if is_known || ended.contains(&state.id) || !state.standing.role.sends() {
                 continue;
             }
-            let standing = Standing {
-                role: Role::Receiver,
-                direction: state.standing.direction.clone(),
-            };
-            if self.may_continue(name, cluster_id) {
-                self.edit_protection(name, |it| {
-                    (it.id, it.standing, it.heard, it.request) = (state.id, standing, None, None);
-                });
-                news.push(format!(
-                    "receives protection {name} from peer {peer_name} again"
-                ));
-                continue;
-            }
-            match self.add_protection(
-                name,
-                (state.id, cluster_id),
-                &state.plan,
-                standing,
-                cause.at_ms,
-            ) {
-                Ok(()) => news.push(format!("receives protection {name} from peer {peer_name}")),
+            match self.accept_protection(name, (cluster_id, installation), state, cause.at_ms) {
+                Ok(again) => news.push(format!(
+                    "receives protection {name} from peer {peer_name}{again}"
+                )),
                 Err(refusal) => {
                     _ = (self.paired_mut(peer_name, cluster_id)?.refused)
                         .insert(state.id, cut(&refusal.to_string()))
@@ -117,7 +131,14 @@ impl Catalog {
                 .map(|(name, it)| (name.clone(), it.id)),
         ) {
             let state = said.protections.get(&name).filter(|it| it.id == id);
+            let has_details = self.level >= Level::FOURTH;
             self.edit_protection(&name, |it| {
+                if has_details {
+                    it.hear_details(
+                        state.map(|_| installation),
+                        state.and(details).and_then(|it| it.options.get(&name)),
+                    );
+                }
                 if state.is_none() || it.heard.is_none() {
                     it.refusal = said.refused.get(&id).cloned();
                 }
@@ -131,6 +152,73 @@ impl Catalog {
             true => Outcome::done(true),
             false => Outcome::Audited(Answer::Done, news.join("; ")),
         })
+    }
+
+    /// The peer has failed over, and this cluster may be unable to ask it.
+    pub(super) fn note_told(
+        &mut self,
+        name: &str,
+        id: u64,
+        standing: &Standing,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let record = self.protection(name)?;
+        let is_news = record.id == id
+            && record.standing.role == Role::Source
+            && standing.role.sends()
+            && (1..=Direction::TURNS_MAX).contains(&standing.direction.0.len())
+            && matches!(
+                record.standing.direction.relation(&standing.direction),
+                Relation::Behind | Relation::Diverged
+            );
+        if !is_news {
+            return Ok(Outcome::done(false));
+        }
+        let mut state = record.heard.clone().unwrap_or_else(|| ProtectionState {
+            newest: None,
+            problem: None,
+            ..self.protection_state(record)
+        });
+        state.standing = standing.clone();
+        self.edit_protection(name, |it| it.heard = Some(state.clone()));
+        let news = self.hear_protection(name, &state, false, at_ms)?;
+        Ok(news.map_or(Outcome::done(true), |it| Outcome::Audited(Answer::Done, it)))
+    }
+
+    /// Makes this end the receiver of a protection that the peer offers. Returns the end of the text for the audit trail.
+    fn accept_protection(
+        &mut self,
+        name: &str,
+        (peer, installation): (u64, u64),
+        state: &ProtectionState,
+        at_ms: u64,
+    ) -> Result<&'static str, Refusal> {
+        let standing = Standing {
+            role: Role::Receiver,
+            direction: state.standing.direction.clone(),
+        };
+        let old = self
+            .far
+            .protections
+            .get(name)
+            .filter(|it| it.peer == peer && !it.members.is_empty());
+        if old
+            .and_then(|it| it.details.peer_installation)
+            .is_some_and(|it| it != installation)
+        {
+            return Err(Refusal::Conflict(format!(
+                "protection {name} has data from an earlier installation of the source. To bring that data back, delete the new protection and its volumes at the source, and fail over at the receiver. To give it up, delete the old protection and its volumes at the receiver"
+            )));
+        }
+        if !self.may_continue(name, peer) {
+            return self
+                .add_protection(name, (state.id, peer), &state.plan, standing, at_ms)
+                .map(|()| "");
+        }
+        self.edit_protection(name, |it| {
+            (it.id, it.standing, it.heard, it.request) = (state.id, standing, None, None);
+        });
+        Ok(" again")
     }
 
     /// Whether this end only has the copies of a protection that the peer has deleted. A new one of that name then updates them.
@@ -172,7 +260,7 @@ impl Catalog {
         let here = self
             .points(&record)
             .next_back()
-            .filter(|it| is_idle && it.received_ms.is_some());
+            .filter(|it| is_idle && it.received_ms.is_some() && record.flaw(*it).is_none());
         let may_hand_over = !theirs.is_doubted && (!record.is_demoted || theirs.request.is_some());
         let there =
             (theirs.newest).filter(|it| may_hand_over && self.point(&record, *it).is_some());
@@ -251,6 +339,23 @@ impl Catalog {
         }
         self.prune_points(name, at_ms);
         Ok(news)
+    }
+}
+
+impl ProtectionRecord {
+    /// `installation` is none if the peer lacks the protection. Keep rules that were set here stay until the source changes its own.
+    fn hear_details(&mut self, installation: Option<u64>, options: Option<&ProtectionOptions>) {
+        let details = &mut self.details;
+        details.peer_installation = installation.or(details.peer_installation);
+        let earlier =
+            std::mem::replace(&mut details.peer_options, options.copied()).unwrap_or_default();
+        if let Some(options) = options
+            && options.keep != earlier.keep
+            && options.keep.total() <= ProtectionRecord::KEPT_MAX.into()
+            && self.standing.role == Role::Receiver
+        {
+            details.options.keep = options.keep;
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, check_name, cut};
+use crate::level::Level;
 use crate::record::{
     Access, Catalog, Contact, Far, Fingerprint, Invitation, Pairing, PeerChange, PeerRecord,
 };
@@ -137,6 +138,16 @@ impl Catalog {
         });
         (record.pairing, record.generation, record.unreachable) = (pairing.clone(), None, None);
         record.change(change);
+        // If its installation was never recorded, it can't be told from a new one any more.
+        let shared = self
+            .far
+            .shared_with(pairing.cluster_id)
+            .filter(|_| self.level >= Level::FOURTH);
+        for name in Vec::from_iter(shared.map(|it| it.0.clone())) {
+            self.edit_protection(&name, |it| {
+                _ = it.details.peer_installation.get_or_insert(0)
+            });
+        }
         let what = format!(
             "paired with cluster {:016x} as peer {name}; {}",
             pairing.cluster_id,

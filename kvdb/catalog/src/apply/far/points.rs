@@ -1,10 +1,11 @@
-//! Cutting points at the source, and keeping them at both ends.
+//! Finding points, and cutting them at the source.
 
-use crate::answer::{Answer, Refusal};
+use crate::answer::Refusal;
 use crate::apply::snapshots::Taker;
 use crate::apply::{Outcome, cut};
+use crate::level::Level;
 use crate::record::{
-    Catalog, Hold, Membership, PointId, PointRecord, ProtectionRecord, Role, SnapshotState,
+    Catalog, Membership, PointId, PointRecord, ProtectionRecord, Role, SnapshotState,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -12,8 +13,6 @@ use std::collections::BTreeSet;
 
 /// How long one request keeps a point for being verified.
 const VERIFIED_FOR_MS: u64 = 300_000;
-/// A minimum retention that covers too many points keeps one in each of so many equal periods.
-const RETENTION_PERIODS: u64 = 128;
 
 impl Catalog {
     /// The protection's points whose snapshots exist, oldest first.
@@ -37,11 +36,60 @@ impl Catalog {
     #[must_use]
     pub fn common_point(&self, record: &ProtectionRecord) -> Option<PointRecord> {
         let theirs = record.heard.as_ref().and_then(|it| it.newest_received);
-        (self.points(record)).rfind(|it| it.received_ms.is_some() || Some(it.id) == theirs)
+        (self.present_points(record)).rfind(|it| it.received_ms.is_some() || Some(it.id) == theirs)
+    }
+
+    /// Whether the point includes the volume.
+    #[must_use]
+    pub fn covers(&self, point: PointRecord, volume: VolumeId) -> bool {
+        self.snapshots
+            .get(&point.snapshot)
+            .is_some_and(|it| it.members.contains_key(&volume))
+    }
+
+    /// When the point was cut, by this cluster's clock. From level 4, that is its snapshot's time.
+    #[must_use]
+    pub fn point_time_ms(&self, point: PointRecord) -> u64 {
+        match self
+            .snapshots
+            .get(&point.snapshot)
+            .filter(|_| !Mutation::TrustSourceClock.is_on())
+        {
+            Some(it) if self.level >= Level::FOURTH => it.created_ms,
+            Some(it) => it.created_ms.min(point.id.at_ms),
+            None => point.id.at_ms,
+        }
+    }
+
+    /// Before the rise to level 4: gives the points' snapshots the time of their data.
+    pub(in crate::apply) fn date_points(&mut self) {
+        for point in self
+            .far
+            .protections
+            .clone()
+            .values()
+            .flat_map(|it| &it.points)
+        {
+            let cut_ms = self.point_time_ms(*point);
+            self.snapshots
+                .edit(point.snapshot, |it| it.created_ms = cut_ms);
+        }
+    }
+
+    /// Whether the snapshot is a point that only its protection may delete. Earlier levels don't ask.
+    pub(in crate::apply) fn is_kept_as_point(&self, id: SnapshotId) -> bool {
+        let mut points = self.far.protections.values().flat_map(|it| &it.points);
+        self.level >= Level::FOURTH && points.any(|it| it.snapshot == id)
     }
 
     pub(super) fn want_point(&mut self, name: &str) -> Result<Outcome, Refusal> {
-        let number = self.serving_protection(name)?.last_number.saturating_add(1);
+        let record = self.serving_protection(name)?;
+        if let Some(why) = record.describe_suspension(name) {
+            return Err(Refusal::Conflict(format!(
+                "protection {name} can't be synced, because {why}"
+            )));
+        }
+        let number = record.last_number.saturating_add(1);
         self.edit_protection(name, |it| it.wanted_number = number);
         Ok(Outcome::done(true))
     }
@@ -170,153 +218,8 @@ impl Catalog {
         Ok(Outcome::done(true))
     }
 
-    pub(super) fn yield_points(
-        &mut self,
-        name: &str,
-        why: &str,
-        at_ms: u64,
-    ) -> Result<Outcome, Refusal> {
-        let record = self.serving_protection(name)?.clone();
-        let retained = self.retained(&record, at_ms);
-        let going = Vec::from_iter(self.points(&record).filter(|it| !retained.contains(&it.id)));
-        going.iter().for_each(|it| self.drop_point(it.snapshot));
-        self.edit_protection(name, |it| it.points.retain(|it| retained.contains(&it.id)));
-        let outcome = self.note_problem(name, &format!("no points are cut, because {why}"))?;
-        Ok(match going.is_empty() {
-            true => outcome,
-            false => Outcome::Audited(
-                Answer::Done,
-                format!(
-                    "deleted the points of protection {name}; its next transfer compares content"
-                ),
-            ),
-        })
-    }
-
-    /// Applies the keep rules, and holds the points that are needed.
-    pub(super) fn prune_points(&mut self, name: &str, at_ms: u64) {
-        let Some(record) = self.far.protections.get(name).cloned() else {
-            return;
-        };
-        let points = Vec::from_iter(self.points(&record));
-        let mut needed = BTreeSet::from_iter(record.read.iter().copied());
-        needed.extend(
-            points
-                .last()
-                .into_iter()
-                .copied()
-                .chain(self.common_point(&record))
-                .map(|it| it.id),
-        );
-        needed.extend(record.heard.as_ref().and_then(|it| it.receiving));
-        if Mutation::PruneCommonPoint.is_on() {
-            needed = points.last().map(|it| it.id).into_iter().collect();
-        }
-        let keep = match record.standing.role {
-            Role::Source | Role::Relocating { .. } => record.plan.keep,
-            Role::Receiver => record.plan.keep_remote,
-            Role::HandedOver { .. } | Role::FailingOver { .. } | Role::Superseded => u16::MAX,
-        };
-        let mut kept = &self.retained(&record, at_ms) | &needed;
-        kept.extend(points.iter().rev().take(keep.into()).map(|it| it.id));
-        kept.extend(record.verified.filter(|it| it.1 > at_ms).map(|it| it.0));
-        // A source that went bad must not take the receiver's history with it by a failover or a relocation.
-        if record.standing.role.sends() {
-            let newest = points.iter().rev().take(record.plan.keep_remote.into());
-            kept.extend(newest.filter(|it| it.received_ms.is_some()).map(|it| it.id));
-        }
-        for point in &points {
-            let hold = needed.contains(&point.id).then(|| Hold {
-                who: format!("protection {name}"),
-                why: "it is the newest point, or the base of the next transfer".to_owned(),
-                owner: None,
-                since_ms: at_ms,
-            });
-            self.set_point_hold(point.snapshot, hold);
-            if !kept.contains(&point.id) {
-                self.drop_point(point.snapshot);
-            }
-        }
-        self.edit_protection(name, |it| {
-            it.points = points
-                .into_iter()
-                .filter(|it| kept.contains(&it.id))
-                .collect()
-        });
-    }
-
-    /// The received points that no peer can have deleted: those of the minimum retention, and the last one of each former copy.
-    fn retained(&self, record: &ProtectionRecord, at_ms: u64) -> BTreeSet<PointId> {
-        let received = Vec::from_iter(
-            self.points(record)
-                .filter_map(|it| Some((it, it.received_ms?))),
-        );
-        let covers = |point: &PointRecord, id: VolumeId| {
-            self.snapshots[&point.snapshot].members.contains_key(&id)
-        };
-        let last_of = |id| Some(received.iter().rfind(|it| covers(&it.0, id))?.0.id);
-        let mut retained =
-            BTreeSet::from_iter(record.volumes(Membership::Former).filter_map(last_of));
-        let retention_ms = match self.far.peer_with_id(record.peer) {
-            Some((_, peer))
-                if peer.retention_ms_min == 0 || Mutation::IgnoreFarRetention.is_on() =>
-            {
-                return retained;
-            }
-            Some((_, peer)) => peer.retention_ms_min,
-            None => return received.iter().map(|it| it.0.id).collect(),
-        };
-        // With the last one before them, the content of any moment in that time is there.
-        let first = received
-            .iter()
-            .position(|it| it.1.saturating_add(retention_ms) > at_ms);
-        let recent = &received[first.unwrap_or(received.len()).saturating_sub(1)..];
-        let period_ms = match recent.len() > ProtectionRecord::KEPT_MAX.into() {
-            true => retention_ms.div_ceil(RETENTION_PERIODS),
-            false => 0,
-        };
-        // The oldest of a period stays, so a flood of new points pushes none out.
-        let mut periods = BTreeSet::new();
-        let spread = recent.iter().filter(|it| {
-            it.1.checked_div(period_ms)
-                .is_none_or(|it| periods.insert(it))
-        });
-        retained.extend(spread.map(|it| it.0.id));
-        retained
-    }
-
     fn existing_point(&self, name: &str, id: PointId) -> Result<PointRecord, Refusal> {
         (self.point(self.protection(name)?, id))
             .ok_or_else(|| Refusal::UnknownSnapshot(format!("of point {}", id.number)))
-    }
-
-    pub(super) fn set_point_hold(&mut self, id: SnapshotId, hold: Option<Hold>) {
-        let tag = ProtectionRecord::HOLD_TAG;
-        let Some(record) = self
-            .snapshots
-            .get(&id)
-            .filter(|it| it.holds.contains_key(tag) != hold.is_some())
-        else {
-            return;
-        };
-        let members = Vec::from_iter(record.members.keys().copied());
-        match hold {
-            Some(_) if self.hold_count() >= Catalog::HOLDS_MAX => {}
-            Some(hold) => self
-                .snapshots
-                .edit(id, |it| _ = it.holds.insert(tag.to_owned(), hold)),
-            None => {
-                self.snapshots.edit(id, |it| _ = it.holds.remove(tag));
-                self.purge_unheld(&mut String::new(), members);
-            }
-        }
-    }
-
-    /// A snapshot that somebody else holds or restores to stays, as an ordinary one.
-    pub(super) fn drop_point(&mut self, id: SnapshotId) {
-        self.set_point_hold(id, None);
-        if !self.is_snapshot_needed(id) {
-            self.drop_snapshot(id);
-        }
     }
 }

@@ -2,9 +2,10 @@
 
 use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, check_name, cut};
+use crate::level::Level;
 use crate::record::{
-    Catalog, Direction, Far, Keep, Membership, ProtectionPlan, ProtectionRecord, Role,
-    ScheduleAction, SchedulePlan, Standing, Subjects, VolumeRecord,
+    Catalog, Direction, Far, Keep, Membership, ProtectionDetails, ProtectionPlan, ProtectionRecord,
+    Role, ScheduleAction, SchedulePlan, Standing, Subjects, VolumeRecord,
 };
 use isthmus_engine::VolumeId;
 use std::collections::BTreeSet;
@@ -63,6 +64,7 @@ impl Catalog {
     pub(in crate::apply) fn leave_protection(&mut self, id: VolumeId) {
         if let Some(name) = self.protection_of(id).map(|it| it.0.to_owned()) {
             self.edit_protection(&name, |it| {
+                it.details.source_settings.remove(&id);
                 _ = (it.members.remove(&id), it.renamed.remove(&id))
             });
             self.volumes.edit(id, |it| it.is_standby = false);
@@ -154,6 +156,7 @@ impl Catalog {
             heard: None,
             problem: None,
             refusal: None,
+            details: ProtectionDetails::default(),
         };
         self.far.protections.insert(name.to_owned(), record);
         Ok(())
@@ -179,6 +182,40 @@ impl Catalog {
         Ok(Outcome::Audited(
             Answer::Done,
             format!("changed protection {name}"),
+        ))
+    }
+
+    pub(super) fn suspend_protection(
+        &mut self,
+        name: &str,
+        is_suspended: bool,
+    ) -> Result<Outcome, Refusal> {
+        let record = self.protection(name)?;
+        if record.details.options.is_suspended == is_suspended {
+            return match record.describe_suspension(name).filter(|_| !is_suspended) {
+                Some(why) => Err(Refusal::Conflict(format!(
+                    "protection {name} can't be resumed here, because {why}"
+                ))),
+                None => Ok(Outcome::done(false)),
+            };
+        }
+        let mut roles = record
+            .heard
+            .iter()
+            .map(|it| it.standing.role)
+            .chain([record.standing.role]);
+        if is_suspended
+            && roles.any(|it| matches!(it, Role::Relocating { .. } | Role::HandedOver { .. }))
+        {
+            return Err(Refusal::Conflict(format!(
+                "protection {name} can't be suspended during a relocation: wait, or run domain-ctl relocate protection {name} --cancel"
+            )));
+        }
+        self.edit_protection(name, |it| it.details.options.is_suspended = is_suspended);
+        let verb = if is_suspended { "suspended" } else { "resumed" };
+        Ok(Outcome::Audited(
+            Answer::Done,
+            format!("{verb} protection {name}"),
         ))
     }
 
@@ -266,6 +303,8 @@ impl Catalog {
                 )));
             }
             self.edit_protection(name, |it| _ = it.members.insert(id, Membership::Current));
+            let identity = self.identity(id).filter(|_| self.level >= Level::FOURTH);
+            self.volumes.edit(id, |it| it.identity = identity);
         }
         for id in &current - volumes {
             self.leave_protection(id);
@@ -308,6 +347,18 @@ impl Catalog {
         change: impl FnOnce(&mut ProtectionRecord),
     ) {
         self.far.protections.get_mut(name).map(change);
+    }
+}
+
+impl ProtectionRecord {
+    pub(super) fn describe_suspension(&self, name: &str) -> Option<String> {
+        let place = if self.details.options.is_suspended {
+            "here"
+        } else {
+            "at the peer"
+        };
+        self.is_suspended()
+            .then(|| format!("it is suspended: run domain-ctl resume protection {name} {place}"))
     }
 }
 

@@ -1,55 +1,16 @@
-//! Changes of a role by an operator's word: failover, relocation, reverse, and the doubt after a forced generation.
+//! Changes of a role by an operator's word: relocation, reverse, and the doubt after a forced generation.
 
 use crate::answer::{Answer, Refusal};
-use crate::apply::{Outcome, cut};
+use crate::apply::Outcome;
 use crate::command::Cause;
+use crate::level::Level;
 use crate::record::{
-    Catalog, JobId, JobOutcome, Membership, PointRecord, ProtectionRecord, Relation,
-    RelocationRequest, Role, Standing,
+    Catalog, Membership, PointRecord, ProtectionRecord, Relation, RelocationRequest, Role, Standing,
 };
 use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
-use std::collections::BTreeSet;
 
 impl Catalog {
-    /// The point that a failover goes back to: the one with this number, or else the newest. None if the volumes keep their content.
-    ///
-    /// # Errors
-    /// Why this end can't fail over.
-    pub fn failover_point(
-        &self,
-        name: &str,
-        number: Option<u64>,
-    ) -> Result<Option<PointRecord>, Refusal> {
-        let record = self.protection(name)?;
-        let why = match (record.standing.role, number) {
-            (Role::Source, _) if record.is_doubted => format!(
-                "this cluster was the source already: run domain-ctl confirm protection {name}"
-            ),
-            (Role::Source, _) => {
-                "this cluster is the source: fail over at the peer, or relocate".to_owned()
-            }
-            (Role::Relocating { .. }, _) => format!(
-                "this cluster is still the source: run domain-ctl relocate protection {name} --cancel"
-            ),
-            (Role::FailingOver { .. }, _) => "a failover is under way".to_owned(),
-            (Role::Superseded | Role::HandedOver { .. }, None) => return Ok(None),
-            _ => match self
-                .points(record)
-                .rfind(|it| number.is_none_or(|number| it.id.number == number))
-            {
-                Some(point) => return Ok(Some(point)),
-                None if number.is_some() => format!(
-                    "this cluster does not have that point: see domain-ctl describe protection {name}"
-                ),
-                None => "no complete point has arrived".to_owned(),
-            },
-        };
-        Err(Refusal::Conflict(format!(
-            "protection {name} can't fail over, because {why}"
-        )))
-    }
-
     /// The point that a reverse goes back to, if there is a common one.
     ///
     /// # Errors
@@ -86,40 +47,30 @@ impl Catalog {
         )))
     }
 
-    pub(super) fn fail_over(
-        &mut self,
-        name: &str,
-        number: Option<u64>,
-        turn: u64,
-        at_ms: u64,
-    ) -> Result<Outcome, Refusal> {
-        let point = self.failover_point(name, number)?;
-        let record = self.protection(name)?.clone();
-        if let Some(transfer) = record.transfer {
-            self.fail_intake(transfer.job, "the protection fails over");
+    /// Refuses to begin a relocation whose last point is not expected to arrive (I23).
+    ///
+    /// # Errors
+    /// The obstacle.
+    pub fn check_relocation(&self, name: &str) -> Result<(), Refusal> {
+        match self.relocation_obstacle(name, self.protection(name)?) {
+            Some(why) if !Mutation::RelocateUnchecked.is_on() => Err(Refusal::Conflict(format!(
+                "protection {name} can't be relocated, because {why}; try again once domain-ctl sync protection {name} --wait succeeds at the source"
+            ))),
+            Some(_) | None => Ok(()),
         }
-        let what = match point {
-            Some(point) => {
-                let role = Role::FailingOver {
-                    point: point.id.number,
-                    turn,
-                };
-                self.set_standing(
-                    name,
-                    Standing {
-                        role,
-                        ..record.standing
-                    },
-                    at_ms,
-                );
-                format!(
-                    "fails protection {name} over to snapshot {}",
-                    self.snapshot_name(point.snapshot)
-                )
-            }
-            None => self.become_source(name, turn, at_ms),
+    }
+
+    fn relocation_obstacle(&self, name: &str, record: &ProtectionRecord) -> Option<String> {
+        let theirs = record.heard.as_ref()?;
+        let problem = match (record.standing.role, theirs.standing.role) {
+            (Role::Source, Role::Receiver) => theirs.problem.clone(),
+            (Role::Receiver, Role::Source) => self.transfer_problem(record),
+            _ => return None,
         };
-        Ok(Outcome::Audited(Answer::Done, what))
+        let is_empty = record.serves() && record.volumes(Membership::Current).next().is_none();
+        (record.describe_suspension(name))
+            .or(problem.map(|it| format!("at the receiver, {it}")))
+            .or(is_empty.then(|| "it has no volumes".to_owned()))
     }
 
     pub(super) fn relocate_protection(
@@ -133,6 +84,10 @@ impl Catalog {
             .far
             .peer_with_id(record.peer)
             .is_some_and(|(_, it)| it.unreachable.is_none());
+        // Below level 4, only the planner checks this.
+        if is_reached && self.level >= Level::FOURTH {
+            self.check_relocation(name)?;
+        }
         let theirs = record
             .peer_state()
             .filter(|(it, relation)| *relation == Relation::Same && !it.is_doubted);
@@ -336,191 +291,32 @@ impl Catalog {
         }
     }
 
-    /// Follows the restore of a failover or a reverse. Returns the text for the audit trail.
-    pub(super) fn follow_role(&mut self, name: &str, cause: &Cause) -> Option<String> {
-        let record = self.far.protections.get(name)?;
-        let failing_over = match record.standing.role {
-            Role::FailingOver { point, turn } => {
-                Some((self.points(record).rfind(|it| it.id.number == point), turn))
-            }
-            _ => None,
-        };
-        if let Some((job, before)) = record.restore.clone() {
-            let job = self.jobs.get(job);
-            let outcome = job.map_or(Some(JobOutcome::Cancelled), |it| {
-                Some(it.end.clone()?.outcome)
-            })?;
-            let is_own = record.kept_snapshot.as_ref() != Some(&before);
-            self.edit_protection(name, |it| it.restore = None);
-            match failing_over {
-                Some((Some(point), turn)) if is_own && outcome == JobOutcome::Succeeded => {
-                    return Some(self.finish_failover(name, point, &before, turn, cause.at_ms));
-                }
-                Some(_) if is_own => {
-                    return Some(self.abandon_failover(name, &format!("its restore {outcome}")));
-                }
-                // That of a reverse. If it has failed, the next transfer keeps the content.
-                _ if outcome != JobOutcome::Succeeded => {
-                    self.edit_protection(name, |it| it.kept_snapshot = None)
-                }
-                _ => {}
-            }
-        }
-        let (point, _) = failing_over?;
-        let Some(point) = point else {
-            return Some(self.abandon_failover(name, "its point was deleted"));
-        };
-        let record = self.far.protections.get(name)?;
-        let is_busy = |id: &VolumeId| {
-            self.snapshots.cutting(*id).is_some()
-                || self.volumes.get(id).is_some_and(|it| it.restore.is_some())
-        };
-        if record.transfer.is_some() || record.members.keys().any(is_busy) {
-            return None;
-        }
-        let refusal = self
-            .restore_point(name, point, "before-failover", cause)
-            .err()?;
-        Some(self.abandon_failover(name, &refusal.to_string()))
-    }
-
-    /// Begins to restore the point's volumes. Returns the name of the snapshot of their present content.
-    fn restore_point(
-        &mut self,
-        name: &str,
-        point: PointRecord,
-        purpose: &str,
-        cause: &Cause,
-    ) -> Result<String, Refusal> {
-        let volumes = self.volumes_of_point(self.protection(name)?, point);
-        if let Some(busy) = volumes
-            .iter()
-            .map(|it| &self.volumes[it])
-            .find(|it| it.restore.is_some())
-        {
-            self.check_not_restoring(busy)?;
-        }
-        let before =
-            self.unused_snapshot_name(&format!("{name:.36}-{purpose}-{}", point.id.number));
-        let first = *volumes
-            .first()
-            .ok_or_else(|| Refusal::Conflict("the point's volumes were deleted".to_owned()))?;
-        self.restore_volumes(&volumes, point.snapshot, &before, true, cause.at_ms)?;
-        self.begin_restore_job(first, cause);
-        let job = JobId(self.jobs.last_id);
-        self.edit_protection(name, |it| it.restore = Some((job, before.clone())));
-        Ok(before)
-    }
-
-    /// The protection's volumes that the point covers.
-    #[must_use]
-    pub fn volumes_of_point(
-        &self,
-        record: &ProtectionRecord,
-        point: PointRecord,
-    ) -> BTreeSet<VolumeId> {
-        let members = self
-            .snapshots
-            .get(&point.snapshot)
-            .into_iter()
-            .flat_map(|it| it.members.keys());
-        members
-            .copied()
-            .filter(|it| record.members.contains_key(it))
-            .collect()
-    }
-
-    fn finish_failover(
-        &mut self,
-        name: &str,
-        point: PointRecord,
-        before: &str,
-        turn: u64,
-        at_ms: u64,
-    ) -> String {
-        let Some(record) = self.far.protections.get(name).cloned() else {
-            return String::new();
-        };
-        let volumes = self.volumes_of_point(&record, point);
-        self.edit_protection(name, |it| {
-            it.members
-                .values_mut()
-                .for_each(|it| *it = Membership::Former);
-            it.members
-                .extend(volumes.iter().map(|id| (*id, Membership::Current)));
-        });
-        if !Mutation::KeepSetAsideNames.is_on() {
-            self.give_names_back(name);
-        }
-        let is_in_a_point = !record.has_own_writes
-            && volumes
-                .iter()
-                .all(|it| record.members[it] == Membership::Current)
-            && self.points(&record).next_back().map(|it| it.id) == record.received;
-        match self.snapshots.named(before) {
-            Some(_) if !is_in_a_point => {
-                self.edit_protection(name, |it| it.kept_snapshot = Some(before.to_owned()))
-            }
-            Some((id, _)) => self.drop_point(id),
-            None => {}
-        }
-        self.become_source(name, turn, at_ms)
-    }
-
-    fn abandon_failover(&mut self, name: &str, why: &str) -> String {
-        let what = cut(&format!("the failover of protection {name} failed: {why}"));
-        self.edit_protection(name, |it| {
-            (it.standing.role, it.problem) = (it.role_without_failover(), Some(what.clone()))
-        });
-        what
-    }
-
-    fn become_source(&mut self, name: &str, turn: u64, at_ms: u64) -> String {
-        if let Some(record) = self.far.protections.get(name) {
-            let direction = record
-                .standing
-                .direction
-                .turned(record.heard.as_ref().map(|it| &it.standing.direction), turn);
-            self.edit_protection(name, |it| it.is_doubted = false);
-            self.set_standing(
-                name,
-                Standing {
-                    role: Role::Source,
-                    direction,
-                },
-                at_ms,
-            );
-        }
-        format!("this cluster is now the source of protection {name}, by a failover")
-    }
-
     /// Every change of a role that may open or close volumes goes through here.
     pub(super) fn set_standing(&mut self, name: &str, standing: Standing, at_ms: u64) {
         if !standing.role.sends() {
             self.stop_cutting(name);
         }
-        let next_volume = VolumeId(self.next_volume);
+        let (next_volume, has_details) = (VolumeId(self.next_volume), self.level >= Level::FOURTH);
         self.edit_protection(name, |it| {
             if !it.standing.role.sends() && standing.role.sends() {
                 it.first_new_volume = next_volume;
+                // The volumes and their settings are no copies from now on.
+                it.received.take_if(|_| has_details);
+                it.details.source_settings.clear();
+                // A lost source can't resume.
+                it.details
+                    .peer_options
+                    .iter_mut()
+                    .for_each(|it| it.is_suspended = false);
             }
             if it.standing.role != standing.role {
                 (it.problem, it.failures, it.request, it.refusal) = (None, (0, 0), None, None);
                 (it.role_since_ms, it.is_demoted) = (at_ms, false);
+                it.details.options.is_suspended &= standing.role.has_copies();
                 it.has_own_writes |= standing.role == Role::Superseded;
             }
             it.standing = standing;
         });
         self.close_or_open(name);
-    }
-}
-
-impl ProtectionRecord {
-    /// An end with writes of its own does not receive until an operator says so.
-    fn role_without_failover(&self) -> Role {
-        match self.has_own_writes {
-            true => Role::Superseded,
-            false => Role::Receiver,
-        }
     }
 }

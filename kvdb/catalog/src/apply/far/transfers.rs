@@ -4,9 +4,11 @@
 use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, cut};
 use crate::command::Cause;
+use crate::level::Level;
 use crate::record::{
-    Catalog, Destination, IntakePlan, IntakeSource, JobId, JobOutcome, JobRecord, Membership,
-    PointId, PointRecord, ProtectionRecord, Relation, Role, TransferFigures, TransferRecord,
+    Arrival, Catalog, Destination, Flaw, IntakePlan, IntakeSource, JobId, JobOutcome, JobRecord,
+    Membership, PointId, PointRecord, ProtectionRecord, Relation, Role, TransferFigures,
+    TransferRecord,
 };
 use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
@@ -20,16 +22,38 @@ impl Catalog {
     #[must_use]
     pub fn wanted_point(&self, record: &ProtectionRecord) -> Option<PointId> {
         let (heard, relation) = record.peer_state()?;
-        let newest = self.points(record).next_back().map(|it| it.id);
-        let is_free = record.transfer.is_none() && record.restore.is_none();
-        let follows = record.standing.role == Role::Receiver
-            && relation == Relation::Same
-            && heard.standing.role.sends();
+        // A point that is lost or damaged is fetched again.
+        let newest = self
+            .points(record)
+            .rfind(|it| record.flaw(*it) <= Some(Flaw::Unchecked))
+            .map(|it| it.id);
+        let is_free =
+            record.transfer.is_none() && record.restore.is_none() && !record.is_suspended();
+        let is_offered = match (heard.standing.role, relation) {
+            (Role::HandedOver { .. }, Relation::Behind) => self.level >= Level::FOURTH,
+            (role, relation) => role.sends() && relation == Relation::Same,
+        };
+        let follows = record.standing.role == Role::Receiver && is_offered;
         let is_newer = |it: &PointId| match Mutation::ReceiveOlderPoint.is_on() {
             false => newest.is_none_or(|newest| it.number > newest.number),
             true => newest != Some(*it),
         };
         heard.newest.filter(|it| is_free && follows && is_newer(it))
+    }
+
+    /// Why this end's points do not flow, for the peer and for a relocation.
+    #[must_use]
+    pub fn transfer_problem(&self, record: &ProtectionRecord) -> Option<String> {
+        let job = record.transfer.and_then(|it| self.jobs.get(it.job));
+        let blocked = || {
+            job?.blocked_since_ms
+                .map(|_| "its transfer is blocked".to_owned())
+        };
+        record
+            .problem
+            .clone()
+            .or_else(|| self.describe_newest_flaw(record))
+            .or_else(blocked)
     }
 
     /// Whether the volume is an import from the cluster with this id, which nobody uses. A protection may take it over as a first copy.
@@ -202,14 +226,15 @@ impl Catalog {
         let (Some((name, transfer)), Some(job)) = (found, self.jobs.get(id).cloned()) else {
             return false;
         };
-        let mut seed_labels = BTreeMap::new();
+        let (mut seed_labels, mut arrival) = (BTreeMap::new(), None);
         self.edit_protection(&name, |it| {
+            arrival = it.details.arrival.take();
             seed_labels = std::mem::take(&mut it.seed_labels)
         });
         let result = job
             .intake()
             .and_then(|it| self.snapshots.named(it.snapshot.as_ref()?));
-        let (snapshot, volumes) = match (job.end.map(|it| it.outcome), result) {
+        let (snapshot, volumes) = match (job.end.clone().map(|it| it.outcome), result) {
             (Some(JobOutcome::Succeeded), Some((snapshot, record))) => {
                 (snapshot, record.members.clone())
             }
@@ -226,7 +251,20 @@ impl Catalog {
         for (id, labels) in seed_labels {
             self.volumes.edit(id, |it| it.labels = labels);
         }
+        let has_details = self.level >= Level::FOURTH;
         self.edit_protection(&name, |it| {
+            // It may share a bad block with the point before, and a hand-over needs fresh evidence.
+            let is_suspect = it
+                .points
+                .last()
+                .is_some_and(|last| it.flaw(*last).is_some());
+            let is_last = it
+                .heard
+                .as_ref()
+                .is_some_and(|it| it.standing.role != Role::Source);
+            if has_details && (is_suspect || is_last) {
+                it.details.flaws.insert(snapshot, Flaw::Unchecked);
+            }
             it.last_transfer = Some(TransferFigures {
                 bytes: transfer.bytes,
                 took_ms: at_ms.saturating_sub(job.begun_ms),
@@ -253,6 +291,19 @@ impl Catalog {
             it.members
                 .extend(volumes.keys().map(|id| (*id, Membership::Current)));
         });
+        if let Some(intake) = job.intake().filter(|_| has_details) {
+            // A transfer may have begun before the level rose.
+            let cut_ms = transfer.point.at_ms.min(job.begun_ms);
+            self.finish_arrival(
+                &name,
+                intake,
+                snapshot,
+                arrival.unwrap_or(Arrival {
+                    cut_ms,
+                    ..Arrival::default()
+                }),
+            );
+        }
         self.close_or_open(&name);
         self.prune_points(&name, at_ms);
         true

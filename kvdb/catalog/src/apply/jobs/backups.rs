@@ -10,6 +10,7 @@ use crate::answer::{Answer, Refusal};
 use crate::apply::snapshots::Taker;
 use crate::apply::{Outcome, cut};
 use crate::command::Cause;
+use crate::level::Level;
 use crate::record::{
     BackupPoint, BackupTask, Catalog, ClientFiles, Hold, JobId, JobOutcome, RepositoryJob,
     RepositoryRecord, RepositoryTask, RunState, SnapshotRecord, SnapshotState, VolumeBackups,
@@ -63,11 +64,15 @@ impl Catalog {
         self.repository(name)?;
         self.check_room_for_job()?;
         let number = SnapshotId(self.jobs.last_id.saturating_add(1));
-        let snapshot_name = match run {
-            Some((_, run)) => run.to_owned(),
-            None => self.free_snapshot_name(&format!("backup-{}", number.0), number),
+        let point = self.point_of_copies(volumes);
+        let snapshot_name = match (point, run) {
+            (Some(point), _) => self.snapshot_name(point.snapshot),
+            (None, Some((_, run))) => run.to_owned(),
+            (None, None) => self.free_snapshot_name(&format!("backup-{}", number.0), number),
         };
-        self.begin_snapshot(&snapshot_name, volumes, Taker::Operator, cause.at_ms)?;
+        if point.is_none() {
+            self.begin_snapshot(&snapshot_name, volumes, Taker::Operator, cause.at_ms)?;
+        }
         let task = BackupTask {
             volumes: Vec::from_iter(volumes.iter().copied()),
             snapshot_name,
@@ -294,8 +299,10 @@ impl Catalog {
         }
         match (task.snapshot, self.snapshots.named(&task.snapshot_name)) {
             (Some(snapshot), _) => self.release_backup_snapshots(what, [snapshot].into()),
-            (None, Some((snapshot, _))) => self.drop_snapshot(snapshot),
-            (None, None) => {}
+            (None, Some((snapshot, _))) if !self.is_kept_as_point(snapshot) => {
+                self.drop_snapshot(snapshot)
+            }
+            (None, _) => {}
         }
     }
 
@@ -358,7 +365,9 @@ impl Catalog {
                     && !Mutation::ReleaseNewestBase.is_on()
             };
             let mut needed = BTreeSet::from_iter(members.iter().copied().filter(is_base_of));
-            let is_shared = record.holds.len() > 1 || self.restored_with(id).is_some();
+            let is_shared = record.holds.len() > 1 || self.restored_with(id).is_some() || self.is_kept_as_point(id)
+                // A received point outlives its protection (I22).
+                || (self.level >= Level::FOURTH && !record.provenances.is_empty());
             match (needed.is_empty(), is_shared) {
                 (true, true) => {
                     (self.snapshots).edit(id, |it| _ = it.holds.remove(RepositoryRecord::HOLD_TAG));

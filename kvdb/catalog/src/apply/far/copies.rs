@@ -1,0 +1,119 @@
+//! A copy gets the identity (I21) and the settings of its original, with each point.
+
+use crate::answer::Refusal;
+use crate::apply::Outcome;
+use crate::command::Cause;
+use crate::record::{Arrival, Catalog, CopySettings, Intake, IntakePlan, VolumeIdentity};
+use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_mutation::Mutation;
+use std::collections::BTreeMap;
+
+impl Catalog {
+    /// The volume's identity in every cluster.
+    #[must_use]
+    pub fn identity(&self, id: VolumeId) -> Option<VolumeIdentity> {
+        let volume = self.volumes.get(&id)?;
+        Some(volume.identity.unwrap_or(VolumeIdentity {
+            cluster_id: self.cluster_id,
+            volume_id: id.0,
+            created_ms: volume.created_ms,
+        }))
+    }
+
+    pub(super) fn begin_arrival(
+        &mut self,
+        name: &str,
+        plan: &IntakePlan,
+        arrival: &Arrival,
+        cause: &Cause,
+    ) -> Result<Outcome, Refusal> {
+        arrival
+            .volumes
+            .values()
+            .try_for_each(|it| Catalog::check_labels(&it.1.labels))?;
+        let outcome = self.begin_transfer(name, plan, &BTreeMap::new(), cause)?;
+        if !matches!(outcome, Outcome::Unchanged(_)) {
+            self.edit_protection(name, |it| it.details.arrival = Some(arrival.clone()));
+        }
+        Ok(outcome)
+    }
+
+    /// The transfer has succeeded, with this snapshot as its point.
+    pub(super) fn finish_arrival(
+        &mut self,
+        name: &str,
+        intake: &Intake,
+        snapshot: SnapshotId,
+        mut arrival: Arrival,
+    ) {
+        if !Mutation::DateCopiesAsNew.is_on() {
+            self.snapshots.edit(snapshot, |it| {
+                it.created_ms = it.created_ms.min(arrival.cut_ms)
+            });
+        }
+        for (&id, part) in &intake.volumes {
+            let Some((identity, settings)) = arrival.volumes.remove(&part.name_in_source) else {
+                continue;
+            };
+            self.volumes
+                .edit(id, |it| it.identity = identity.or(it.identity));
+            let mut earlier = None;
+            self.edit_protection(name, |it| {
+                earlier = it.details.source_settings.insert(id, settings.clone())
+            });
+            self.follow_settings(id, earlier, settings);
+        }
+        self.give_names_back(name);
+    }
+
+    /// Applies the source's changes since `earlier`. Without that, the copy gets all of the source's settings.
+    fn follow_settings(&mut self, id: VolumeId, earlier: Option<CopySettings>, new: CopySettings) {
+        let Some(volume) = self.volumes.get(&id) else {
+            return;
+        };
+        let old = earlier.unwrap_or_else(|| {
+            // The source can't name a domain that only this cluster has.
+            let mut policy = volume.policy.clone();
+            policy.preferred_domain = None;
+            CopySettings {
+                labels: volume.labels.clone(),
+                policy,
+                io_limits: None,
+            }
+        });
+        let mut labels = volume.labels.clone();
+        labels.retain(|key, _| new.labels.contains_key(key) || !old.labels.contains_key(key));
+        labels.extend(
+            new.labels
+                .clone()
+                .into_iter()
+                .filter(|(key, value)| old.labels.get(key) != Some(value)),
+        );
+        if Catalog::check_labels(&labels).is_err() {
+            labels = new.labels;
+        }
+        self.volumes.edit(id, |it| {
+            it.labels = labels;
+            it.io_limits = changed(old.io_limits, new.io_limits)
+                .flatten()
+                .unwrap_or(it.io_limits);
+        });
+        if Mutation::KeepOldPolicy.is_on() {
+            return;
+        }
+        // One by one: a copy can't go back from `flush`, and a domain may be gone. Neither must stop the other changes, or the point.
+        let (old, new) = (old.policy, new.policy);
+        let _ = self.change_policy(id, changed(old.on_peer_loss, new.on_peer_loss), None, None);
+        let _ = self.change_policy(id, None, changed(old.durability, new.durability), None);
+        let _ = self.change_policy(
+            id,
+            None,
+            None,
+            changed(old.preferred_domain, new.preferred_domain),
+        );
+    }
+}
+
+fn changed<T: PartialEq>(old: T, new: T) -> Option<T> {
+    (old != new).then_some(new)
+}

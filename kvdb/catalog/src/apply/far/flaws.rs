@@ -1,0 +1,117 @@
+//! Which points are usable (I20). The RPO, a failover, a hand-over and the choice of the next transfer all go by this.
+//!
+//! A point is usable from its cut, which its replicas have confirmed. A commit after which a volume may have gone back in time withdraws
+//! that. Otherwise flaws come and go only by the replicas' reports.
+
+use crate::answer::{Answer, Refusal};
+use crate::apply::Outcome;
+use crate::level::Level;
+use crate::record::{Catalog, Flaw, PointRecord, ProtectionRecord};
+use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_mutation::Mutation;
+use std::collections::BTreeMap;
+
+impl Catalog {
+    /// The protection's points without a flaw, oldest first.
+    pub fn usable_points<'a>(
+        &'a self,
+        record: &'a ProtectionRecord,
+    ) -> impl DoubleEndedIterator<Item = PointRecord> {
+        self.points(record).filter(|it| record.flaw(*it).is_none())
+    }
+
+    /// Its points that are not known to be missing, oldest first.
+    pub fn present_points<'a>(
+        &'a self,
+        record: &'a ProtectionRecord,
+    ) -> impl DoubleEndedIterator<Item = PointRecord> {
+        self.points(record)
+            .filter(|it| !matches!(record.flaw(*it), Some(Flaw::Missing(_))))
+    }
+
+    /// Why the point is not usable, for people.
+    #[must_use]
+    pub fn describe_flaw(&self, record: &ProtectionRecord, point: PointRecord) -> Option<String> {
+        let name = |id| self.volume_names(&[id]).concat();
+        let what = match record.flaw(point)? {
+            Flaw::Unchecked => "is being checked".to_owned(),
+            Flaw::Unconfirmed(id) => format!(
+                "can't be read, because no in-sync replica of volume {} confirms it",
+                name(id)
+            ),
+            Flaw::Damaged(id, offset) => {
+                format!("has a bad block in volume {}, at offset {offset}", name(id))
+            }
+            Flaw::Missing(id) => format!(
+                "is lost, because no in-sync replica of volume {} has it",
+                name(id)
+            ),
+        };
+        Some(format!("point {} {what}", point.id.number))
+    }
+
+    /// The same for a receiver's newest point, once it has been checked.
+    #[must_use]
+    pub fn describe_newest_flaw(&self, record: &ProtectionRecord) -> Option<String> {
+        let newest = self.points(record).next_back()?;
+        let counts = record.standing.role.has_copies() && record.flaw(newest)? != Flaw::Unchecked;
+        self.describe_flaw(record, newest).filter(|_| counts)
+    }
+
+    /// The volume may have lost writes, and points with them.
+    pub(in crate::apply) fn doubt_points(&mut self, volume: VolumeId) {
+        let Some((name, record)) = self.protection_of(volume) else {
+            return;
+        };
+        if self.level < Level::FOURTH || Mutation::TrustLostPoints.is_on() {
+            return;
+        }
+        let points = self.points(record).filter(|it| self.covers(*it, volume));
+        let (name, points) = (name.to_owned(), Vec::from_iter(points));
+        self.edit_protection(&name, |it| {
+            it.details.rewinds = it.details.rewinds.saturating_add(1);
+            for point in points {
+                let flaw = it
+                    .details
+                    .flaws
+                    .entry(point.snapshot)
+                    .or_insert(Flaw::Unchecked);
+                if matches!(flaw, Flaw::Unconfirmed(_)) {
+                    *flaw = Flaw::Unchecked;
+                }
+            }
+            // So that a failover restores its point, and does not take the volumes as they are.
+            it.received = None;
+        });
+    }
+
+    pub(super) fn note_inspection(
+        &mut self,
+        name: &str,
+        rewinds: u64,
+        flaws: &BTreeMap<SnapshotId, Option<Flaw>>,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
+        let before = self.protection(name)?.clone();
+        if before.details.rewinds != rewinds {
+            return Ok(Outcome::done(false));
+        }
+        self.edit_protection(name, |it| {
+            for (id, flaw) in flaws {
+                match flaw.filter(|_| !Mutation::TrustLostPoints.is_on()) {
+                    Some(flaw) => it.details.flaws.insert(*id, flaw),
+                    None => it.details.flaws.remove(id),
+                };
+            }
+        });
+        self.prune_points(name, at_ms);
+        let after = self.protection(name)?;
+        let worse = self
+            .points(after)
+            .rfind(|it| after.flaw(*it) > before.flaw(*it));
+        Ok(match worse.and_then(|it| self.describe_flaw(after, it)) {
+            Some(what) => Outcome::Audited(Answer::Done, format!("protection {name}: {what}")),
+            None => Outcome::done(true),
+        })
+    }
+}

@@ -1,0 +1,80 @@
+//! The parts of a protection that need level 4 (decision 88). They are stored and sent beside the released forms.
+//!
+//! [`PeerDetails`] is sent to peers as JSON: fields are only added, with defaults.
+
+use super::identity::VolumeIdentity;
+use super::schedule::Keep;
+use super::volume::{IoLimits, VolumePolicy};
+use isthmus_engine::{SnapshotId, VolumeId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// See [`super::ProtectionRecord::details`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProtectionDetails {
+    /// This end's options.
+    pub options: ProtectionOptions,
+    /// The peer's options; none if it is below level 4.
+    pub peer_options: Option<ProtectionOptions>,
+    /// The installation of the peer that last had this protection. See [`PeerDetails::installation`].
+    pub peer_installation: Option<u64>,
+    /// The points that are not usable, by their snapshots.
+    pub flaws: BTreeMap<SnapshotId, Flaw>,
+    /// How often a volume may have gone back in time. An inspection counts only if it began after the last time.
+    pub rewinds: u64,
+    /// The details of the running transfer.
+    pub arrival: Option<Arrival>,
+    /// The settings that the source sent last. Only its changes are applied, so changes made here stay.
+    pub source_settings: BTreeMap<VolumeId, CopySettings>,
+}
+
+/// The options that either end can set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProtectionOptions {
+    /// Whether an operator has suspended the protection at this end.
+    pub is_suspended: bool,
+    /// The hourly to monthly keep rules for received points. The plan's `keep_remote` takes the place of `last`.
+    pub keep: Keep,
+}
+
+/// Goes with an [`super::Announcement`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerDetails {
+    /// When the cluster was formed. One that is installed again from the same files has the same id, but a later time.
+    pub installation: u64,
+    /// The options of the shared protections, by name.
+    pub options: BTreeMap<String, ProtectionOptions>,
+}
+
+/// Why a point is not usable, least serious first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Flaw {
+    /// It may be lost or damaged, and the replicas have not been asked yet.
+    Unchecked,
+    /// No in-sync replica of this volume has confirmed it for a while.
+    Unconfirmed(VolumeId),
+    /// No in-sync replica of this volume can read the block at this offset.
+    Damaged(VolumeId, u64),
+    /// Every in-sync replica of this volume reports that it lacks the point.
+    Missing(VolumeId),
+}
+
+/// What a transfer brings besides data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Arrival {
+    /// When its point was cut, by this cluster's clock.
+    pub cut_ms: u64,
+    /// Each volume's identity, if the source has sent it, and its settings. By the names at the source.
+    pub volumes: BTreeMap<String, (Option<VolumeIdentity>, CopySettings)>,
+}
+
+/// The settings that follow a volume to its copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopySettings {
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// Its policy, with this cluster's domain of the preferred name.
+    pub policy: VolumePolicy,
+    /// Its limits; none from a source of version 0.3.
+    pub io_limits: Option<IoLimits>,
+}

@@ -1,0 +1,274 @@
+//! A receiver at level 4: its usable points, its failovers, and what it keeps.
+
+use super::*;
+use crate::{
+    DueRun, Flaw, Keep, PeerDetails, ScheduleAction, ScheduleCommand, SchedulePlan, SnapshotCommand,
+};
+
+/// The peer's answer with point 3, changed.
+fn heard(installation: u64, change: impl FnOnce(&mut ProtectionState)) -> Command {
+    let Command::Far(offer) = offer(3, 2) else {
+        unreachable!()
+    };
+    let FarCommand::Peer(_, PeerCommand::Heard(_, mut said)) = *offer else {
+        unreachable!()
+    };
+    change(said.protections.get_mut("p").unwrap());
+    peer(PeerCommand::HeardInDetail(
+        PEER_ID,
+        said,
+        PeerDetails {
+            installation,
+            ..PeerDetails::default()
+        },
+    ))
+}
+
+fn fail_over(point: Option<u64>) -> Command {
+    protection(ProtectionCommand::FailOver { point, turn: 2 })
+}
+
+impl Cluster {
+    /// It has points 1 to 3, and keeps two. The leader has not pruned yet.
+    fn receiver() -> Cluster {
+        let mut cluster = Cluster::paired(PeerChange::default());
+        cluster.catalog.level = Level::FOURTH;
+        (1..=3).for_each(|it| cluster.receive_point(it, 2));
+        cluster
+    }
+
+    fn p(&self) -> &ProtectionRecord {
+        self.catalog.protection("p").unwrap()
+    }
+
+    fn inspect(&mut self, snapshot: &str, flaw: Option<Flaw>) {
+        let (rewinds, flaws) = (self.p().details.rewinds, [(self.id(snapshot), flaw)].into());
+        self.done(protection(ProtectionCommand::Inspected { rewinds, flaws }));
+    }
+
+    /// The points that are left after the leader has asked to delete all.
+    fn pruned(&mut self) -> Vec<u64> {
+        self.done(protection(ProtectionCommand::Prune(
+            self.catalog.snapshots.keys().copied().collect(),
+        )));
+        assert_eq!(
+            Catalog::decode(&self.catalog.encode().unwrap()).unwrap(),
+            self.catalog
+        );
+        self.point_numbers()
+    }
+
+    fn announced(&self) -> Option<PointId> {
+        self.catalog
+            .announcement(self.catalog.peer("far").unwrap())
+            .protections["p"]
+            .newest
+    }
+}
+
+#[test]
+fn a_lost_point_is_not_announced_replaces_no_other_and_is_fetched_again() {
+    let mut cluster = Cluster::receiver();
+    cluster.inspect("p-3", Some(Flaw::Missing(DEMO)));
+    assert_eq!(
+        (cluster.announced(), cluster.pruned()),
+        (Some(point(2)), vec![1, 2, 3])
+    );
+    assert_eq!(
+        cluster
+            .catalog
+            .failover_point("p", None)
+            .unwrap()
+            .unwrap()
+            .id,
+        point(2)
+    );
+    cluster.refused(fail_over(Some(3)));
+    assert!(cluster.catalog.check_relocation("p").is_err());
+
+    cluster.receive_point(3, 2);
+    assert_eq!(cluster.announced(), Some(point(2)));
+    cluster.inspect("p-3-2", None);
+    assert_eq!(
+        (cluster.announced(), cluster.pruned()),
+        (Some(point(3)), vec![2, 3])
+    );
+    assert!(cluster.catalog.snapshots.named("p-3").is_none());
+}
+
+#[test]
+fn after_an_accepted_loss_only_a_new_inspection_lets_the_receiver_take_the_role() {
+    let mut cluster = Cluster::receiver();
+    let flaws = [(cluster.id("p-3"), None)].into();
+    cluster.done(cluster.shrink(1, &[2]));
+    cluster.give_up_first_site();
+    cluster.done(protection(ProtectionCommand::Inspected {
+        rewinds: 0,
+        flaws,
+    }));
+    let handed_over = heard(1, |it| {
+        it.standing = Standing {
+            role: Role::HandedOver { last: 3 },
+            direction: Direction(vec![1, 2]),
+        }
+    });
+    cluster.done(handed_over.clone());
+    assert_eq!((cluster.announced(), cluster.p().serves()), (None, false));
+
+    cluster.inspect("p-3", Some(Flaw::Missing(DEMO)));
+    assert_eq!(cluster.catalog.wanted_point(cluster.p()), Some(point(3)));
+    cluster.inspect("p-3", None);
+    cluster.done(handed_over);
+    assert!(cluster.p().serves());
+}
+
+#[test]
+fn a_failover_to_the_newest_point_writes_nothing_and_no_received_point_gives_way() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(fail_over(None));
+    assert!(!cluster.demo().is_closed());
+    for after in 3..6 {
+        cluster.done(protection(ProtectionCommand::Cut {
+            after,
+            snapshot: "own".to_owned(),
+            volumes: [DEMO].into(),
+            note: None,
+        }));
+        cluster.cut_demo();
+    }
+    assert_eq!(cluster.pruned(), [2, 3, 6]);
+    cluster.done(protection(ProtectionCommand::Yield("full".to_owned())));
+    assert_eq!(cluster.point_numbers(), [2, 3]);
+}
+
+#[test]
+fn a_receiver_without_points_fails_over_once_its_transfer_is_undone() {
+    let mut cluster = Cluster::receiver();
+    for number in 1..=3 {
+        cluster.done(Command::Snapshot(SnapshotCommand::DeleteHeld {
+            name: format!("p-{number}"),
+        }));
+    }
+    cluster.begin_point(3);
+    cluster.done(fail_over(None));
+    assert!(!cluster.p().serves());
+    let to = cluster.demo().restore.unwrap().to;
+    cluster.done(word(&cluster.catalog, Word::Restored, to, DEMO));
+    assert!(!cluster.demo().is_closed());
+}
+
+#[test]
+fn half_of_a_first_copy_is_no_content_to_fail_over_to() {
+    let mut cluster = Cluster::paired(PeerChange::default());
+    cluster.catalog.level = Level::FOURTH;
+    cluster.done(offer(1, 2));
+    cluster.begin_point(1);
+    cluster.refused(fail_over(None));
+    cluster.refused(fail_over(Some(ProtectionRecord::PRESENT_CONTENT)));
+}
+
+#[test]
+fn only_the_same_installation_continues_a_protection_that_it_has_deleted() {
+    for (installation, id) in [(1, 9), (2, 1)] {
+        let mut cluster = Cluster::receiver();
+        cluster.done(heard(1, |_| ()));
+        for _ in 0..2 {
+            cluster.done(heard(installation, |it| it.id = 9));
+        }
+        assert_eq!(cluster.p().id, id);
+    }
+}
+
+#[test]
+fn a_source_closes_its_volumes_when_the_peer_tells_it_of_a_failover() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(fail_over(None));
+    for (id, turns, serves) in [
+        (1, vec![1], true),
+        (9, vec![1, 2, 3], true),
+        (1, vec![1, 2, 3], false),
+    ] {
+        cluster.done(protection(ProtectionCommand::Told(
+            id,
+            Standing {
+                role: Role::Source,
+                direction: Direction(turns),
+            },
+        )));
+        assert_eq!(cluster.p().serves(), serves);
+    }
+}
+
+#[test]
+fn a_suspended_receiver_neither_fetches_nor_deletes() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(offer(4, 2));
+    for (is_suspended, wanted, left) in [(true, None, 3), (false, Some(point(4)), 2)] {
+        cluster.done(protection(ProtectionCommand::Suspend(is_suspended)));
+        assert_eq!(
+            (
+                cluster.catalog.wanted_point(cluster.p()),
+                cluster.pruned().len()
+            ),
+            (wanted, left)
+        );
+    }
+}
+
+#[test]
+fn schedules_share_the_newest_point_during_a_transfer_and_it_expires_after_the_last() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(offer(4, 1));
+    cluster.begin_point(4);
+    let ProtectionPlan {
+        pace,
+        time_zone,
+        subjects,
+        ..
+    } = plan(1);
+    let action = ScheduleAction::Snapshot(Keep {
+        last: 1,
+        ..Keep::default()
+    });
+    let (plan, names) = (
+        Box::new(SchedulePlan {
+            pace,
+            time_zone,
+            subjects,
+            action,
+        }),
+        ["hourly", "daily"].map(str::to_owned),
+    );
+    for name in &names {
+        cluster.done(Command::Schedule(ScheduleCommand::Create {
+            name: name.clone(),
+            plan: plan.clone(),
+            replaces: false,
+            space_bytes_max: None,
+        }));
+        let run = Some(Box::new(DueRun {
+            due_ms: 1,
+            name: name.clone(),
+            volumes: Ok([DEMO].into()),
+            note: String::new(),
+        }));
+        cluster.done(Command::Schedule(ScheduleCommand::Settle {
+            name: name.clone(),
+            from_ms: None,
+            to_ms: 1,
+            missed: None,
+            run,
+        }));
+        assert_eq!(cluster.catalog.schedules[name].succeeded, 1);
+    }
+    cluster.finish_point();
+    for name in names {
+        assert_eq!(cluster.pruned(), [3, 4]);
+        cluster.done(Command::Schedule(ScheduleCommand::Prune {
+            name,
+            plan: plan.clone(),
+            snapshots: [cluster.id("p-3")].into(),
+        }));
+    }
+    assert_eq!(cluster.pruned(), [4]);
+}

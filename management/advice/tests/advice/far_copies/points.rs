@@ -1,0 +1,168 @@
+//! Which copy a point goes into, how it is dated, and how long it stays.
+
+use super::*;
+use isthmus_advice::far::transfer;
+use isthmus_advice::far::wire::{Manifest, VolumeDetails};
+use isthmus_catalog::{
+    PointRecord, Provenance, SnapshotMember, SnapshotRecord, SnapshotState, VolumeIdentity,
+};
+use isthmus_control::{Controller, View, far::Points};
+use isthmus_engine::{SnapshotId, Time};
+use isthmus_transfer::stream::Header;
+
+const HOUR_MS: u64 = 3_600_000;
+/// The number of `db` at the source.
+const ORIGINAL: u64 = 5;
+
+/// At level 4, with points 10 to 18 of version 0.3, three in each hour.
+fn upgraded_receiver() -> Catalog {
+    let mut catalog = Cluster::receiving().catalog;
+    catalog.level = Level::FOURTH;
+    for number in 10..19 {
+        let (snapshot, at_ms) = (SnapshotId(number), NOW_MS + (number - 10) * HOUR_MS / 3);
+        let provenance = Provenance {
+            cluster_id: PEER_ID,
+            lineage: Vec::new(),
+            snapshot_id: number,
+            volume_id: ORIGINAL,
+        };
+        let record = SnapshotRecord {
+            name: format!("shop-{number}"),
+            created_ms: at_ms,
+            state: SnapshotState::Ready,
+            members: [(DB, SnapshotMember::default())].into(),
+            schedule: None,
+            is_deleted: false,
+            holds: [].into(),
+            provenances: [(DB, provenance)].into(),
+        };
+        catalog.snapshots.insert(snapshot, record);
+        catalog.far.protections["shop"].points.push(PointRecord {
+            id: PointId { number, at_ms },
+            snapshot,
+            received_ms: Some(at_ms),
+        });
+    }
+    catalog
+}
+
+fn manifest(volume_id: u64, snapshot_id: u64, has_details: bool) -> Manifest {
+    let mut header = Header::default();
+    let (volume, image) = (&mut header.volume, &mut header.snapshot);
+    (volume.name, volume.id, volume.bytes, volume.block_bytes) =
+        ("db".to_owned(), volume_id, 1 << 20, 4096);
+    (
+        image.identity.cluster_id,
+        image.identity.snapshot_id,
+        image.volume_id,
+    ) = (PEER_ID, snapshot_id, volume_id);
+    let details = VolumeDetails {
+        identity: VolumeIdentity {
+            cluster_id: PEER_ID,
+            volume_id,
+            created_ms: 1,
+        },
+        is_identity_known: true,
+        io_limits: Default::default(),
+    };
+    Manifest {
+        volumes: vec![header],
+        age_ms: has_details.then_some(500),
+        details: has_details
+            .then_some((volume_id, details))
+            .into_iter()
+            .collect(),
+    }
+}
+
+/// Whether the point goes into the existing copy, and its time here.
+fn planned(manifest: &Manifest, asked_ms: u64) -> (bool, u64) {
+    let catalog = upgraded_receiver();
+    match transfer::plan(
+        &catalog,
+        ("shop", &catalog.far.protections["shop"]),
+        POINT,
+        (manifest, asked_ms),
+    ) {
+        ProtectionCommand::ReceiveInDetail(plan, arrival) => (
+            plan.volumes[0].destination == Destination::Existing(DB),
+            arrival.cut_ms,
+        ),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_copy_without_an_identity_goes_on_only_with_the_volume_that_its_points_came_from() {
+    for has_details in [false, true] {
+        assert!(planned(&manifest(ORIGINAL, 19, has_details), NOW_MS).0);
+        assert!(
+            !planned(&manifest(ORIGINAL + 1, 19, has_details), NOW_MS).0,
+            "recreated"
+        );
+        assert!(
+            !planned(&manifest(ORIGINAL, 1, has_details), NOW_MS).0,
+            "reinstalled"
+        );
+    }
+}
+
+#[test]
+fn a_point_is_dated_by_its_age_if_the_clocks_differ() {
+    for asked_ms in [NOW_MS - HOUR_MS, NOW_MS + HOUR_MS] {
+        assert_eq!(
+            planned(&manifest(ORIGINAL, 19, true), asked_ms).1,
+            asked_ms - 500
+        );
+        assert_eq!(
+            planned(&manifest(ORIGINAL, 19, false), asked_ms).1,
+            asked_ms.min(NOW_MS)
+        );
+    }
+    assert_eq!(
+        planned(&manifest(ORIGINAL, 19, true), NOW_MS + 450).1,
+        NOW_MS
+    );
+}
+
+#[test]
+fn the_hourly_rule_keeps_the_newest_point_of_each_hour() {
+    let mut catalog = upgraded_receiver();
+    catalog.far.protections["shop"].details.options.keep.hourly = 3;
+    let view = View {
+        catalog: &catalog,
+        voters: &[NODE].into(),
+        roster: None,
+        reports: &[].into(),
+        now: Time(0),
+        now_ms: NOW_MS,
+    };
+    let prune = ProtectionCommand::Prune([10, 11, 13, 14, 16].map(SnapshotId).into());
+    let commands = Vec::from_iter(
+        Points::default()
+            .look(&view)
+            .commands
+            .into_iter()
+            .map(|it| it.0),
+    );
+    assert_eq!(
+        commands,
+        [Command::Far(Box::new(FarCommand::Protection(
+            "shop".to_owned(),
+            prune
+        )))]
+    );
+}
+
+#[test]
+fn a_new_source_is_down_while_the_old_one_answers_and_still_serves() {
+    let mut cluster = Cluster::serving();
+    cluster.protect();
+    let record = &mut cluster.catalog.far.protections["shop"];
+    record.standing.direction.0.push(10);
+    record.role_since_ms -= 25_000;
+    cluster.hear_source(vec![PROTECTION_ID]);
+    assert_eq!(cluster.verdict().level, VerdictLevel::Down);
+    cluster.lose_peer();
+    assert_eq!(cluster.verdict().level, VerdictLevel::Warning);
+}

@@ -1,0 +1,78 @@
+//! One end loses data, and gets it back from the other.
+
+use super::steps::*;
+use std::fs;
+use std::os::unix::fs::FileExt;
+
+#[test]
+fn a_reinstalled_source_overwrites_nothing_and_gets_its_volumes_back() {
+    let options = Options::with_volume(MIB as u64);
+    let mut pair = Pair::start(&options);
+    write(&pair.near, Node::A1, DEMO, (0, MIB), 1);
+    let data = content(&pair.near, Node::A1, DEMO);
+    protect(&pair, "--volume demo");
+    sync(&pair.near, &pair.far);
+
+    pair.near.kill_at_once(&Node::ALL);
+    for node in Node::ALL {
+        fs::remove_dir_all(pair.near.folder().join(node.name())).unwrap();
+        pair.near.start_node(node);
+    }
+    pair.near.until_ready(&options);
+    pair.join(&[], &[]);
+    protect(&pair, "--volume demo");
+    let Pair { near, far } = &pair;
+    until_problem(near, "an earlier installation");
+
+    run(near, "delete protection shop");
+    run(near, "delete volume demo --now");
+    run(far, "failover protection shop --yes");
+    until_roles(far, near);
+    sync(far, near);
+    run(far, "relocate protection shop --to near");
+    assert_eq!(content(near, Node::A1, DEMO), data);
+}
+
+#[test]
+fn a_block_that_is_bad_on_all_replicas_of_the_receiver_is_fetched_again() {
+    const PATTERN: [u8; 4096] = [0x5a; _];
+    let mut pair = Pair::start(&Options::with_volume(4 * MIB as u64));
+    write(&pair.near, Node::A1, DEMO, (0, 4 * MIB), 1);
+    let mut session = tests::verify::open(&pair.near.nbd(Node::A1), DEMO, SOON);
+    session.write(MIB as u64, &PATTERN).unwrap();
+    session.close();
+    protect(&pair, "--volume demo");
+    let before = sync(&pair.near, &pair.far);
+
+    run(&pair.far, "suspend protection shop");
+    for node in Node::DATA {
+        pair.far.stop_node(node);
+        let path = pair.far.folder().join(node.name()).join("volumes/1/data");
+        let block = fs::read(&path)
+            .unwrap()
+            .chunks(PATTERN.len())
+            .position(|it| it == PATTERN)
+            .unwrap();
+        let file = fs::File::options().write(true).open(path).unwrap();
+        file.write_all_at(b"rotten", (block * PATTERN.len()) as u64)
+            .unwrap();
+    }
+    for node in Node::DATA {
+        pair.far.start_node(node);
+    }
+    let Pair { near, far } = &pair;
+    far.until_in_sync(SOON);
+    far.until_done(&["scrub", "volume", DEMO], SOON);
+    for end in [far, near] {
+        assert_eq!(until_problem(end, "has a bad block").rpo_ms, None);
+    }
+
+    run(far, "resume protection shop");
+    until(near, |it| it.far_point.is_some() && it.problems.is_empty());
+    run(near, "verify protection shop");
+    let after = sync_and_compare(near, far, &[DEMO]);
+    assert!(
+        total_bytes(&after) - total_bytes(&before) < MIB,
+        "{after:#?}"
+    );
+}
