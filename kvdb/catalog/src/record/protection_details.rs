@@ -59,7 +59,7 @@ pub enum Flaw {
     Missing(VolumeId),
 }
 
-/// What a transfer brings besides data.
+/// The metadata of a transfer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arrival {
     /// When its point was cut, by this cluster's clock.

@@ -6,7 +6,7 @@ use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
 use isthmus_transfer::stream::Header;
 
-/// What is known about a copy and an offered volume of its name.
+/// The result of comparing a copy with an offered volume of the same name.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Likeness {
     Same,
