@@ -80,6 +80,8 @@ pub struct Checkers {
     losing: BTreeMap<VolumeId, Loss>,
     /// The domains whose deactivation the operator has asked for with `--accept-data-loss`.
     accepted: BTreeSet<DomainId>,
+    /// The last epoch of each volume's in-sync set that the operator has given up as a whole.
+    abandoned: BTreeMap<VolumeId, Epoch>,
     serving: Serving,
     /// Whether all clocks keep their bound: only then is a read promised to be fresh.
     clocks_are_good: bool,
@@ -144,6 +146,7 @@ impl Checkers {
             outages: outages::Outages::default(),
             owners: owners::Owners::default(),
             losing: BTreeMap::new(),
+            abandoned: BTreeMap::new(),
             accepted: BTreeSet::new(),
             schedules: schedules::Schedules::default(),
             half_restores: half_restores::HalfRestores::default(),
@@ -269,6 +272,16 @@ impl Checkers {
                 format!("{node} answers operation {number} twice"),
             ));
         }
+        // No member of an abandoned set has heard of the new epoch, so only a lease stops its primary (promise 3). Its changes stay in
+        // doubt: they are among the accepted loss.
+        let is_abandoned = self
+            .abandoned
+            .get(&operation.volume)
+            .is_some_and(|it| epoch <= *it);
+        if is_abandoned && !self.clocks_are_good && !self.all_is_well {
+            self.failed(number);
+            return Ok(());
+        }
         operation.done = now;
         self.answered += 1;
         if operation.kind == Kind::Read {
@@ -377,6 +390,9 @@ impl Checkers {
         }
         for (volume, record) in &after.volumes {
             let old = before.volumes.get(volume);
+            if let Some(old) = old.filter(|it| it.in_sync.is_disjoint(&record.in_sync)) {
+                self.abandoned.insert(*volume, old.epoch);
+            }
             // One that may lack what it held counts as it is, by the operator's word.
             let taken = old.is_some_and(|old| !old.rebooted.is_disjoint(&record.in_sync))
                 && record.rebooted.is_empty();
