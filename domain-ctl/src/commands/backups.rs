@@ -63,6 +63,7 @@ pub fn create(client: &Client, what: BackUp) -> Result<(), Failure> {
         timeout,
         reason,
     } = what;
+    warn_of_far_copies(client, &selector.join(","));
     let wanted = CreateBackup {
         repository,
         volumes: names,
@@ -77,6 +78,24 @@ pub fn create(client: &Client, what: BackUp) -> Result<(), Failure> {
             "Backup {:.8} created successfully",
             job.backup.as_deref().unwrap_or_default()
         )
+    })
+}
+
+/// A selector that matches both far copies and other volumes takes only the others.
+fn warn_of_far_copies(client: &Client, selector: &str) -> Option<()> {
+    let selector: isthmus_notation::Selector =
+        selector.parse().ok().filter(|_| !selector.is_empty())?;
+    let volumes = client
+        .call(&endpoints::list_volumes())
+        .ok()?
+        .items
+        .into_iter();
+    let (copies, others): (Vec<_>, Vec<_>) = volumes
+        .filter(|it| selector.selects(&it.labels))
+        .partition(|it| it.standby.is_some());
+    (!copies.is_empty() && !others.is_empty()).then(|| {
+        let names = super::some_of(&Vec::from_iter(copies.into_iter().map(|it| it.name)));
+        output::complain(&format!("Warning: this backup leaves out the far copies {names}; back them up by name, or with a schedule"));
     })
 }
 

@@ -9,6 +9,7 @@ use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::http::{Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::Response;
+use isthmus_advice::far::wire::AnswerPart;
 use isthmus_api::endpoint::Endpoint;
 use isthmus_api::{ApiError, BackupFiles, endpoints};
 use std::future::poll_fn;
@@ -20,6 +21,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const FILES_PATH: &str = endpoints::stage_files::PATH;
 /// JSON spells a control character with six bytes.
 const FILES_BYTES_MAX: usize = 7 * BackupFiles::PART_BYTES_MAX;
+/// The path that takes a part of a peer's answer.
+const ANSWER_PATH: &str = endpoints::peering_answer::PATH;
 /// The path that takes a saved kvdb.
 const RECOVER_PATH: &str = endpoints::recover_kvdb::PATH;
 /// The path that may answer with a stream of events.
@@ -80,6 +83,7 @@ pub async fn admit(
     let route = head.extensions.get::<MatchedPath>();
     let limit = match route.map_or(path, MatchedPath::as_str) {
         FILES_PATH => FILES_BYTES_MAX,
+        ANSWER_PATH => 2 * AnswerPart::BYTES_MAX,
         RECOVER_PATH => SNAPSHOT_BYTES_MAX,
         _ => BODY_BYTES_MAX,
     };

@@ -269,6 +269,8 @@ endpoints! {
     peering_data: Peer POST "/v1/peering/data" body(Object) => DifferenceStream [200 "The stream"] or [404 "No such point", 412 "The base is gone"];
     /// For a peer: hashes of a part of one volume of a point
     peering_digests: Peer POST "/v1/peering/digests" body(Object) => Object [200 "OK"] or [404 "No such point"];
+    /// For a peer: a part of its answer to a request that this node has sent with its state
+    peering_answer: Peer POST "/v1/peering/answer" body(Object) => Object [200 "OK"] or [404 "No such request"];
 
     /// The settings of the whole cluster
     get_settings: Viewer GET "/v1/settings" => ClusterSettings [200 "OK"];

@@ -5,13 +5,14 @@ mod pruning;
 mod relocations;
 
 use crate::controller::{Controller, Detail, Findings, View};
+use crate::report::Reports;
 use crate::schedules::calendar::{Calendar, run_name};
 use crate::schedules::readers::Readers;
 use isthmus_catalog::{
     Catalog, Command, FarCommand, Level, Pace, PeerRecord, PointId, ProtectionCommand,
     ProtectionRecord, Role, Subjects,
 };
-use isthmus_engine::{Time, VolumeId};
+use isthmus_engine::{NodeId, Time, VolumeId};
 use isthmus_notation::Selector;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -179,6 +180,11 @@ fn may_join(catalog: &Catalog, name: &str, subjects: &Subjects, id: VolumeId) ->
     let Some(record) = record.filter(|it| it.chosen.as_ref() != Some(subjects)) else {
         return true;
     };
+    // It has come from the peer, and has left the group for a while: it was deleted, or lacked its label.
+    let last = catalog.points(record).rfind(|it| it.received_ms.is_some());
+    if last.is_some_and(|it| catalog.covers(it, id)) {
+        return true;
+    }
     let is_specific = match subjects {
         Subjects::Named(_) => true,
         Subjects::Selected(it) => {
@@ -217,6 +223,20 @@ pub fn own_limit(peer: &PeerRecord, now_ms: u64) -> Option<u64> {
 pub fn limit(peer: &PeerRecord, now_ms: u64) -> Option<u64> {
     let announced = peer.announced_limit.filter(|it| *it > 0);
     own_limit(peer, now_ms).into_iter().chain(announced).min()
+}
+
+/// The bytes that a transfer can write at each active node, before the leader ends it for lack of space.
+#[must_use]
+pub fn spare_bytes(catalog: &Catalog, reports: &Reports) -> BTreeMap<NodeId, u64> {
+    let active = reports.iter().filter(|it| catalog.in_active_domain(*it.0));
+    active
+        .filter_map(|(node, it)| {
+            Some((
+                *node,
+                crate::jobs::flatten::spare_bytes(it.space?).unwrap_or(0),
+            ))
+        })
+        .collect()
 }
 
 fn cut(catalog: &Catalog, name: &str, record: &ProtectionRecord, now_ms: u64) -> ProtectionCommand {

@@ -302,6 +302,8 @@ pub enum Mutation {
     TrustSourceClock,
     /// A node that can't reach the peer asks no other node to try.
     AskFromOneNode,
+    /// A cluster answers no calls of a peer that can't connect to it.
+    NeedOwnRoute,
     /// A relocation begins and goes on although transfers fail (I23).
     RelocateUnchecked,
     /// A copy keeps the policy that it was created with.
@@ -316,7 +318,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// The mistakes that need the workers, which run only in `simulation regions`.
-    pub const REGIONS: [Mutation; 29] = [
+    pub const REGIONS: [Mutation; 30] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -341,6 +343,7 @@ impl Mutation {
         Mutation::TrustLostPoints,
         Mutation::TrustSourceClock,
         Mutation::AskFromOneNode,
+        Mutation::NeedOwnRoute,
         Mutation::RelocateUnchecked,
         Mutation::KeepOldPolicy,
         Mutation::CopyGrownVolumes,

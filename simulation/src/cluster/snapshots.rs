@@ -78,7 +78,9 @@ impl Simulation {
 
     pub(super) fn wish_clone(&mut self, volume: usize, age: Age, to: usize) {
         let name = format!("v{}", to + 1);
-        let image = self.choose_known_image(volume, age);
+        let image = self
+            .choose_known_image(volume, age)
+            .filter(|it| !self.is_region() || self.is_held(*it));
         let plan = self.scenario.volumes.get(to);
         if let Some(image) = image.filter(|_| plan.is_some() || self.is_region())
             && !self.snapshots.clones.contains(&name)
@@ -91,6 +93,15 @@ impl Simulation {
                 policy: plan.map(VolumePlan::policy),
             });
         }
+    }
+
+    /// The admin API's check before a clone.
+    fn is_held(&mut self, Image { volume, snapshot }: Image) -> bool {
+        self.operators_facts().is_some_and(|facts| {
+            self.holdings(&facts, volume)
+                .shortfall(&facts.whole_catalog, volume, snapshot)
+                .is_none()
+        })
     }
 
     pub(super) fn wish_restore(&mut self, volume: usize, age: Age, force: bool) {

@@ -3,7 +3,7 @@
 use super::child;
 use super::mutations::{break_rule, turn_on};
 use super::search::{fresh_seed, show_progress};
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, ValueEnum};
 use parking_lot::Mutex;
 use simulation::regions::{self, Rule, Sight, Violation, plan::Plan};
 use simulation::shrink::Trial;
@@ -24,7 +24,7 @@ const INCOMPLETE: &str =
     "progress was not checked: a job has outlasted the run, or kvdb has lost commits";
 
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("one").conflicts_with_all(["seeds", "from", "jobs"])))]
+#[command(group(ArgGroup::new("one").conflicts_with_all(["seeds", "from", "jobs", "only"])))]
 pub struct Options {
     /// Run only this seed.
     #[arg(long, group = "one")]
@@ -50,12 +50,23 @@ pub struct Options {
     /// The first one; by default, it is derived from the time.
     #[arg(long, value_parser = clap::value_parser!(u64).range(..1 << 63))]
     from: Option<u64>,
+    /// Skip the other seeds, and do not count them.
+    #[arg(long)]
+    only: Option<Feature>,
     /// Processes at once; by default, one for each processor.
     #[arg(long)]
     jobs: Option<NonZero<usize>>,
     /// Make this mistake on purpose (needs the feature `mutations`). A search omits the rules that a seed also breaks without it.
     #[arg(long, value_name = "NAME")]
     mutation: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Feature {
+    /// Far copies without a repository.
+    Far,
+    /// Backups, with or without far copies.
+    Backups,
 }
 
 /// The broken rules of one run, by name.
@@ -165,17 +176,25 @@ fn run_many(options: &Options) -> bool {
         u64::from(options.seeds.get()),
     );
     let jobs = options.jobs.or(std::thread::available_parallelism().ok());
+    let is_wanted = |seed: &u64| {
+        options
+            .only
+            .is_none_or(|it| Plan::drawn(*seed).setup.has_repository == (it == Feature::Backups))
+    };
     let (seeds, results, begun) = (
-        Mutex::new(from..from + count),
+        Mutex::new(Some((from..).filter(is_wanted).take(count as usize))),
         Mutex::new(BTreeMap::new()),
         Instant::now(),
     );
     println!("{count} seeds of two clusters from {from} on");
     let work = || {
-        for seed in std::iter::from_fn(|| seeds.lock().next()) {
+        for seed in std::iter::from_fn(|| seeds.lock().as_mut()?.next()) {
             let broken = find_broken(["--seed", &seed.to_string()], options);
             if options.rule.is_some() && !broken.is_empty() {
-                seeds.lock().end = from;
+                *seeds.lock() = None;
+            }
+            if !broken.is_empty() {
+                println!("regions --seed {seed} breaks {:?}", broken.keys());
             }
             let mut results = results.lock();
             results.insert(seed, broken);
@@ -202,7 +221,7 @@ fn run_many(options: &Options) -> bool {
     let failed = results.values().filter(|it| !it.is_empty()).count();
     println!(
         "\ntwo clusters, seeds {from} to {}: {} passed, {failed} failed, in {} s",
-        from + results.len() as u64 - 1,
+        results.keys().next_back().unwrap_or(&from),
         results.len() - failed,
         begun.elapsed().as_secs()
     );

@@ -82,7 +82,7 @@ pub enum Rule {
     BackupClaim,
     /// If both ends serve and any node reaches the other cluster, one of them stops or says so.
     TwoSources,
-    /// A cluster hears its peer while any of its nodes has a route there.
+    /// A cluster hears its peer while any node of either has a route to the other.
     Link,
     /// A restore does not fail for keys that the operator has replaced.
     Retry,
@@ -148,7 +148,7 @@ pub struct Checkers {
     pub backups: backups::Backups,
     /// The exported images, by their snapshots' names.
     exported: BTreeMap<String, images::Image>,
-    /// Whether an operator has asked to fail over, or to confirm a role.
+    /// Whether an operator has asked to fail over, has confirmed a role, or has rolled all nodes back to an earlier one.
     pub may_both_serve: bool,
     /// The names of the snapshots whose deletion the operator has asked for, with the cluster.
     pub deleted_by_hand: BTreeSet<(usize, String)>,

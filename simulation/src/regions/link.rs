@@ -6,18 +6,11 @@ use crate::group::forming::NAMES;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use http::StatusCode;
-use isthmus_advice::rejection::{Rejection, Unavailable};
-use isthmus_api::endpoint::Endpoint;
-use isthmus_api::endpoints::{peering_data, peering_digests, peering_point, peering_state};
 use isthmus_catalog::{Catalog, Fingerprint};
 use isthmus_runtime::sleep;
 use isthmusd_workers::Node;
-use isthmusd_workers::far::serving::Asker;
-use isthmusd_workers::seams::{Https, Kvdb, PeerLink, Response};
-use isthmusd_workers::transfers::export;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use isthmusd_workers::far::serving;
+use isthmusd_workers::seams::{Https, PeerLink, Response};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +18,6 @@ pub const AUTHORITY: &str = "authority";
 /// One way.
 const DELAY: Duration = Duration::from_millis(20);
 const CONNECT_WITHIN: Duration = Duration::from_secs(3);
-const CONFIRM_WITHIN: Duration = Duration::from_secs(3);
 /// A body arrives in pieces of this size, so that a fault can strike inside a frame.
 const PIECE_BYTES: usize = 16 << 10;
 
@@ -97,7 +89,8 @@ impl Https for Adapter {
             url.to_owned(),
             (path.to_owned(), fingerprint(token), body),
         );
-        sleep(DELAY).await;
+        let rate = self.world.with(|it| it.plan.setup.bytes_per_second).await;
+        sleep(DELAY + Duration::from_secs_f64(request.2.len() as f64 / rate as f64)).await;
         let sent = self.world.with(move |world| {
             let (&to, server) = world.processes.iter().find(|it| address(*it.0) == url)?;
             let connection = Connection {
@@ -162,37 +155,7 @@ async fn serve(
     adapter: Adapter,
     (path, token, body): (String, Fingerprint, Bytes),
 ) -> Response {
-    let served = async {
-        let catalog = adapter.confirm(CONFIRM_WITHIN).await.map_err(Unavailable)?;
-        let asker = Asker::of(&node, catalog, Some(token))?;
-        Ok::<_, Rejection>(match path.as_str() {
-            peering_state::PATH => json(200, &asker.state(parsed(&body), &adapter).await?),
-            peering_point::PATH => json(200, &asker.point(parsed(&body)).await?),
-            peering_digests::PATH => json(200, &asker.digests(parsed(&body)).await?),
-            peering_data::PATH => {
-                let stream = export::begin(Arc::clone(&node), asker.data(parsed(&body))?);
-                let body = stream.map(|it| it.map_err(|it| it.to_string())).boxed();
-                Response {
-                    status: StatusCode::OK,
-                    body,
-                }
-            }
-            _ => unreachable!("the workers do not ask for {path}"),
-        })
-    };
-    (served.await).unwrap_or_else(|it| json(it.kind.status(), &it.error))
-}
-
-fn parsed<T: DeserializeOwned>(body: &[u8]) -> T {
-    serde_json::from_slice(body).expect("the workers send valid requests")
-}
-
-fn json(status: u16, message: &impl Serialize) -> Response {
-    let body = serde_json::to_vec(message).expect("messages have a JSON form");
-    Response {
-        status: StatusCode::from_u16(status).expect("it is an HTTP status"),
-        body: stream::iter([Ok(body.into())]).boxed(),
-    }
+    serving::respond(&node, token, (&path, &body), Some(&adapter)).await
 }
 
 fn reset() -> String {

@@ -25,10 +25,13 @@ pub async fn run(world: &Handle) {
         .with(|it| it.note("operator", || "faults end".to_owned()))
         .await;
     let is_healed = until(world, HEALED_WITHIN, |it| {
-        (0..2).all(|end| it.is_healed(end))
+        (0..2).all(|end| it.describe_unhealed(end).is_none())
     });
     if !is_healed.await {
-        let what = "a site stays inactive, or a replica out of sync".to_owned();
+        let what = world
+            .with(|it| (0..2).find_map(|end| it.describe_unhealed(end)))
+            .await
+            .unwrap_or_default();
         return world.violate(Rule::Cluster, what).await;
     }
     let [east, west] = [0, 1].map(|end| Operator {
@@ -62,15 +65,22 @@ pub async fn run(world: &Handle) {
 }
 
 impl World {
-    fn is_healed(&self, end: usize) -> bool {
-        let catalog = self.catalog(end);
-        self.able_nodes(end).len() == self.ends[end].cluster.scenario().world.data_nodes().count()
-            && catalog
+    fn describe_unhealed(&self, end: usize) -> Option<String> {
+        let (catalog, name) = (self.catalog(end), ENDS[end]);
+        if self.able_nodes(end).len() < self.ends[end].cluster.scenario().world.data_nodes().count()
+            || catalog
                 .domains
                 .values()
-                .all(|it| it.state == DomainState::Active)
-            && (catalog.volumes.live())
-                .all(|(_, it)| it.is_closed_by_restore() || it.in_sync.len() == it.replicas.len())
+                .any(|it| it.state != DomainState::Active)
+        {
+            return Some(format!("{name}: a site stays inactive, or a node away"));
+        }
+        let (id, volume) = (catalog.volumes.live())
+            .find(|(_, it)| !it.is_closed_by_restore() && it.in_sync.len() != it.replicas.len())?;
+        Some(format!(
+            "{name}: a replica of {} ({id}) stays out of sync; its origin is {:?}",
+            volume.name, volume.origin
+        ))
     }
 
     /// Whether a job may wait for longer than a run: for an operator to repair the store, or for an abandoned lock to expire.

@@ -43,6 +43,8 @@ pub struct World {
     pub repeats_writes_until: [u64; 2],
     /// By cluster and job: wakes an operator at the worker's first write.
     pub awaited_writes: BTreeMap<(usize, JobId), oneshot::Sender<()>>,
+    /// Held by the operator who pairs the clusters. Two at once would leave tokens that do not match.
+    pub pairing: Arc<tokio::sync::Mutex<()>>,
     pub is_over: bool,
     /// Those of the operator, the applications and the checkers.
     tasks: Tasks,
@@ -122,6 +124,7 @@ impl World {
             handle: Handle::default(),
             repeats_writes_until: [0; 2],
             awaited_writes: BTreeMap::new(),
+            pairing: Arc::default(),
             is_over: false,
             tasks: Tasks::new(random.next_u64(), 0, crate::clock::wall_ms(0)),
             timeline: Timeline::new(recording),

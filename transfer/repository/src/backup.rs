@@ -333,6 +333,7 @@ impl<I: Image> Run<'_, I> {
                 labels: files.labels.clone(),
                 files: request.staged.as_ref().map(|_| files.count as u64),
                 time_ms: request.time_ms,
+                begun_ms: request.begun_ms,
                 cluster_name: request.cluster_name.clone(),
                 snapshot: request.snapshot.clone(),
                 snapshot_name: request.snapshot_name.clone(),

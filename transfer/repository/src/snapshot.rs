@@ -35,6 +35,9 @@ pub struct Backup {
     pub id: String,
     /// The point in time, since 1970.
     pub time_ms: u64,
+    /// When its job began, which may be long after that. Zero from version 0.3.
+    #[serde(default)]
+    pub begun_ms: u64,
     /// The source cluster.
     pub cluster_name: String,
     /// The snapshot that was read.

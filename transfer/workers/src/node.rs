@@ -1,5 +1,6 @@
 //! The state that all workers of one node share.
 
+use crate::far::mailbox::Mailbox;
 use crate::seams::Https;
 use crate::seams::{Kvdb, Machine, PeerLink, Pool, Seams, Sessions, Volumes};
 use crate::transfer_reports::Transfers;
@@ -30,6 +31,10 @@ pub struct Node {
     pub(crate) peers: Mutex<BTreeMap<u64, (Pairing, Arc<PeerConnections>)>>,
     /// By a peer's id: the node that has reached it when this one could not, and since when.
     pub(crate) relays: Mutex<BTreeMap<u64, (NodeId, Instant)>>,
+    /// By a peer's id.
+    mailboxes: Mutex<BTreeMap<u64, Arc<Mailbox>>>,
+    /// The peers' calls that this node answers at once.
+    pub(crate) callbacks: Arc<Semaphore>,
     /// The nodes before this one that have a session with it, but can't take their turn with far copies.
     pub(crate) unable_nodes: Mutex<BTreeSet<NodeId>>,
     /// The requests to peers that other nodes make for this one. They share the sessions with `transfer_calls`.
@@ -50,6 +55,11 @@ pub(crate) struct PeerConnections {
     pub token: String,
     /// The place of the address that is tried first.
     pub first: AtomicUsize,
+    /// How many addresses have failed in a row.
+    pub failures: AtomicUsize,
+    /// Held while a task tries the addresses again.
+    pub probe: Semaphore,
+    pub mailbox: Arc<Mailbox>,
 }
 
 impl Node {
@@ -67,6 +77,8 @@ impl Node {
             link: seams.link,
             peers: Mutex::default(),
             relays: Mutex::default(),
+            mailboxes: Mutex::default(),
+            callbacks: Arc::new(Semaphore::new(64)),
             unable_nodes: Mutex::default(),
             relayed_calls: Semaphore::new(16),
             reads: Semaphore::new(16),
@@ -83,6 +95,13 @@ impl Node {
     ) -> Result<Task<T>, String> {
         let (task, work) = Task::new(work);
         self.machine.spawn(pool, work).map(|()| task)
+    }
+
+    /// The mailbox for the peer with this cluster id.
+    pub(crate) fn mailbox(&self, peer: u64) -> Arc<Mailbox> {
+        let (catalog, mut all) = (self.kvdb.catalog(), self.mailboxes.lock());
+        all.retain(|id, it| catalog.far.peer_with_id(*id).is_some() || Arc::strong_count(it) > 1);
+        Arc::clone(all.entry(peer).or_default())
     }
 
     /// The cause of a command that this node proposes as the worker of a job.

@@ -86,7 +86,7 @@ fn start(
                 tokio::join!(far::turn::watch(&own), far::inspection::run(&own));
             })
         }
-        Duty::Receive(job) => far::receiving::start(own, *job),
+        Duty::Receive(job) => far::receiving::start(own, observer, *job),
         Duty::Repository((id, _)) => backups::job::start(own, *id, catalog.jobs.get(*id)?),
     })
 }

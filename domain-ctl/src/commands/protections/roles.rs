@@ -34,14 +34,10 @@ pub fn fail_over(client: &Client, what: Failover) -> Result<(), Failure> {
         reason: manner.job.reason.clone(),
     };
     let plan = client.call(&endpoints::fail_over_protection(&name, &wanted))?;
-    let lost = plan
-        .point
-        .as_ref()
-        .map(|_| "Writes after that point will be missing here");
     let preview = preview(
         &format!("A failover makes this cluster the source of protection {name}"),
         &plan,
-        lost,
+        None,
     );
     if manner.dry_run {
         return output::print(&plan, |_| preview + DRY_RUN);
@@ -131,7 +127,7 @@ pub fn reverse(
         let kept = match it.kept_snapshot {
             None if plan.diverged_bytes != Some(0) => {
                 format!(
-                    "The next transfer keeps the former content as a snapshot; for its name: domain-ctl describe protection {name}\n"
+                    "The next transfer keeps the content that it overwrites as a snapshot; for its name: domain-ctl describe protection {name}\n"
                 )
             }
             _ => kept(it),

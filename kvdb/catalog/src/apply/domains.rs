@@ -186,7 +186,11 @@ impl Catalog {
                 volume.end_taken();
             }
             volume.remove(leaves);
+            let is_stranded = volume.in_sync.iter().copied().all(leaves);
             self.follow_rebooted(volume_id);
+            if is_stranded {
+                self.abandon_copy(volume_id);
+            }
         } else {
             // By the operator's word: these replicas count from now on, whatever the old set held beyond them. Its primary has to be fenced
             // before one of these serves.

@@ -129,7 +129,6 @@ impl Catalog {
             C::Inspected { rewinds, flaws } => self.note_inspection(name, *rewinds, flaws, at_ms),
             C::Prune(points) => self.prune_chosen_points(name, points, at_ms),
             C::Suspend(is_suspended) => self.suspend_protection(name, *is_suspended),
-            C::Told(id, standing) => self.note_told(name, *id, standing, at_ms),
         }
     }
 

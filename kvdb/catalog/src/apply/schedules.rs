@@ -4,8 +4,10 @@ use super::snapshots::Taker;
 use super::{Outcome, check_name, cut};
 use crate::answer::{Answer, Refusal};
 use crate::command::{Cause, DueRun};
+use crate::level::Level;
 use crate::record::{
-    Catalog, Pace, Run, RunState, SchedulePlan, ScheduleRecord, SnapshotRecord, Subjects,
+    BackupTask, Catalog, Pace, Run, RunState, SchedulePlan, ScheduleRecord, SnapshotRecord,
+    Subjects,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -147,27 +149,84 @@ impl Catalog {
             self.begin_snapshot(run, &others, Taker::Schedule(schedule), at_ms)?;
             return Ok((run.to_owned(), RunState::Running));
         };
-        let name = name.unwrap_or_else(|| run.to_owned());
-        // While no point arrives, more backups of the same one would push the older ones out.
-        if let Some(point) = point
-            && record
-                .runs
-                .iter()
-                .any(|it| it.name == name && it.state == RunState::Succeeded)
-            && volumes.iter().all(|id| {
-                self.backup_base(repository, *id)
-                    .is_some_and(|it| it.1 == point.snapshot)
-            })
-        {
-            return Ok((name, RunState::Succeeded));
-        }
         let cause = Cause {
             who: format!("schedule {schedule}"),
             why: String::new(),
             at_ms,
         };
-        self.begin_backup(repository, volumes, Some((schedule, run)), None, &cause)?;
-        Ok((name, RunState::Running))
+        let mut parts = self.split_by_point(volumes);
+        if parts.is_empty() {
+            parts.insert(None, BTreeSet::new());
+        }
+        let mut result = (name.unwrap_or_default(), RunState::Succeeded);
+        // A backup has one snapshot. The points come first, because they can't be refused for being busy.
+        for (point, volumes) in parts.iter().rev() {
+            // After one backup has failed a run, its others may still be under way.
+            let running = self
+                .backups_by(schedule)
+                .find(|it| it.volumes.iter().eq(volumes));
+            if let Some(task) = running.filter(|_| parts.len() > 1) {
+                result = (task.snapshot_name.clone(), RunState::Running);
+            } else if !self.has_backed_up_point(record, volumes) {
+                self.begin_backup(repository, volumes, Some((schedule, run)), None, &cause)?;
+                result = (
+                    point.map_or_else(|| run.to_owned(), |it| self.snapshot_name(it)),
+                    RunState::Running,
+                );
+            }
+        }
+        Ok(result)
+    }
+
+    /// While no point arrives, more backups of the same one would push the older ones out. A backup by hand does not count.
+    fn has_backed_up_point(&self, record: &ScheduleRecord, volumes: &BTreeSet<VolumeId>) -> bool {
+        let (Some(point), Some(repository)) =
+            (self.point_of_copies(volumes), record.plan.repository())
+        else {
+            return false;
+        };
+        let (name, since_ms) = (
+            self.snapshot_name(point.snapshot),
+            point.received_ms.unwrap_or(point.id.at_ms),
+        );
+        let has_included = |it: &Run| {
+            !matches!(it.state, RunState::Missed { .. })
+                && (it.name == name || it.due_ms > since_ms)
+        };
+        let is_base = |id: &VolumeId| {
+            self.backup_base(repository, *id)
+                .is_some_and(|it| it.1 == point.snapshot)
+        };
+        record.runs.iter().any(has_included) && volumes.iter().all(is_base)
+    }
+
+    fn backups_by<'a>(&'a self, schedule: &'a str) -> impl Iterator<Item = &'a BackupTask> {
+        self.jobs
+            .backups()
+            .filter(move |it| it.schedule.as_deref() == Some(schedule))
+    }
+
+    /// A backup of the schedule has ended. A run with several fails with the first that fails, and is named after one that goes on.
+    pub(super) fn end_scheduled_backup(&mut self, schedule: &str, snapshot: &str, state: RunState) {
+        if self.level < Level::FOURTH {
+            return self.end_named_run(schedule, snapshot, state);
+        }
+        let next = self
+            .backups_by(schedule)
+            .next()
+            .map(|it| it.snapshot_name.clone());
+        let runs = self.schedules.get_mut(schedule).map(|it| &mut it.runs);
+        let Some(run) = runs.and_then(|it| it.iter_mut().rfind(|it| it.state == RunState::Running))
+        else {
+            return;
+        };
+        match next.filter(|_| state == RunState::Succeeded) {
+            Some(next) => run.name = next,
+            None => {
+                let name = run.name.clone();
+                self.end_named_run(schedule, &name, state);
+            }
+        }
     }
 
     /// Whether the run's snapshot or backup is still being made. Version 0.3 could restore a catalog with a run that has neither.

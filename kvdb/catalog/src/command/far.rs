@@ -5,7 +5,7 @@ use crate::record::{
     Announcement, Contact, Fingerprint, IntakePlan, Invitation, JobId, Pairing, PeerChange,
     ProtectionPlan, RelocationRequest,
 };
-use crate::record::{Arrival, Flaw, Keep, PeerDetails, PointId, Standing};
+use crate::record::{Arrival, Flaw, Keep, PeerDetails, PointId};
 use isthmus_engine::{SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,11 +31,7 @@ impl FarCommand {
             | FarCommand::Peer(_, PeerCommand::HeardInDetail(..))
             | FarCommand::Protection(
                 _,
-                C::ReceiveInDetail(..)
-                | C::Inspected { .. }
-                | C::Prune(_)
-                | C::Suspend(_)
-                | C::Told(..),
+                C::ReceiveInDetail(..) | C::Inspected { .. } | C::Prune(_) | C::Suspend(_),
             ) => Level::FOURTH,
             FarCommand::Invite(..) | FarCommand::Peer(..) | FarCommand::Protection(..) => {
                 Level::THIRD
@@ -135,6 +131,4 @@ pub enum ProtectionCommand {
     Prune(BTreeSet<SnapshotId>),
     /// Suspends it at this end, or resumes it.
     Suspend(bool),
-    /// In a request of its own, the peer has sent its standing in the protection with this id.
-    Told(u64, Standing),
 }

@@ -22,6 +22,8 @@ pub struct ProtectionDetails {
     pub flaws: BTreeMap<SnapshotId, Flaw>,
     /// How often a volume may have gone back in time. An inspection counts only if it began after the last time.
     pub rewinds: u64,
+    /// Why the last point could not be cut. Unlike the record's problem, it stays during the next attempt.
+    pub cut_failure: Option<String>,
     /// The details of the running transfer.
     pub arrival: Option<Arrival>,
     /// The settings that the source sent last. Only its changes are applied, so changes made here stay.

@@ -13,6 +13,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::{ConnectInfo, State};
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
+use isthmus_api::kubectl::Object;
 use isthmus_api::{ApiError, STREAM_CONTENT_TYPE, endpoints};
 use isthmusd_workers::far::serving::Asker;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ impl Handler for endpoints::peering_state {
             asker(&api, call.extensions.get()).await?,
         );
         let telemetry = Telemetry(Arc::clone(&api.cluster));
-        Ok(object(&asker.state(request, &telemetry).await?))
+        Ok(object(&asker.state(request, Some(&telemetry)).await?))
     }
 }
 
@@ -51,6 +52,16 @@ impl Handler for endpoints::peering_digests {
             asker(&api, call.extensions.get()).await?,
         );
         Ok(object(&asker.digests(request).await?))
+    }
+}
+
+impl Handler for endpoints::peering_answer {
+    const ID: IdCheck = IdCheck::Never;
+
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
+        let asker = asker(&api, call.extensions.get()).await?;
+        asker.deliver(parsed(self.body)?).await?;
+        Ok(Object::new())
     }
 }
 

@@ -81,7 +81,10 @@ pub fn volumes(catalog: &Catalog, wanted: &CreateBackup) -> Result<BTreeSet<Volu
     let subjects = Subjects::Selected(selector.clone());
     let found =
         subjects::find(catalog, &subjects).map_err(|why| Rejection::field("selector", why))?;
-    let found = found.for_backup(catalog, &subjects);
+    // A backup has one snapshot. So its selector takes far copies only if it matches no other volume.
+    if let Some(own) = catalog.split_by_point(&found.volumes).remove(&None) {
+        return Ok(own);
+    }
     match found.volumes.is_empty() {
         true => Err(Rejection::not_found(found.why_none(selector))),
         false => Ok(found.volumes),

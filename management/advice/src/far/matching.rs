@@ -27,7 +27,8 @@ pub(super) fn destination(
     let fits = |id: VolumeId, may_be_larger: bool| {
         let may_be_larger = may_be_larger && is_newest_level && !Mutation::CopyGrownVolumes.is_on();
         catalog.volumes.get(&id).is_some_and(|it| {
-            it.block_bytes == offered.volume.block_bytes
+            !catalog.is_stranded_copy(id)
+                && it.block_bytes == offered.volume.block_bytes
                 && (it.bytes <= offered.volume.bytes || may_be_larger)
         })
     };

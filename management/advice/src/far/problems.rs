@@ -3,7 +3,7 @@
 use crate::facts::Facts;
 use crate::observation::Observations;
 use isthmus_api::{Protection, ProtectionProblem, size, timestamp};
-use isthmus_catalog::{Catalog, ProtectionRecord, Relation, Role};
+use isthmus_catalog::{Catalog, Membership, ProtectionRecord, Relation, Role};
 
 /// A change of the roles that takes longer than this is reported.
 const CHANGE_MS_MAX: u64 = 30_000;
@@ -78,6 +78,19 @@ pub(super) fn find(
         ),
         (None, _) => {}
     }
+    if record.request.is_some()
+        && record
+            .heard
+            .as_ref()
+            .is_some_and(|it| it.standing.role == Role::Source)
+    {
+        warn(
+            "the source has not begun the relocation that was asked for here".to_owned(),
+            format!(
+                "wait, and check that it reaches this cluster; or run domain-ctl relocate protection {name} --cancel"
+            ),
+        );
+    }
     if record.is_suspended() {
         let place = if record.details.options.is_suspended {
             "here"
@@ -95,7 +108,17 @@ pub(super) fn find(
             "it is fetched again while the source answers; check this cluster's disks".to_owned(),
         );
     }
-    if let Some(why) = &record.problem {
+    for id in record
+        .volumes(Membership::Former)
+        .filter(|it| catalog.is_stranded_copy(*it))
+    {
+        let copy = &catalog.volumes[&id].name;
+        warn(
+            format!("only an inactive site has its former copy {copy}"),
+            format!("if that site will not return, run domain-ctl delete volume {copy}"),
+        );
+    }
+    for why in record.details.cut_failure.iter().chain(&record.problem) {
         warn(why.clone(), describe.clone());
     }
     if let Some(why) = record.heard.as_ref().and_then(|it| it.problem.as_ref()) {

@@ -56,6 +56,10 @@ pub fn failover(
             .volumes(Membership::Current)
             .filter(|it| !covered.contains(it));
         let lacking = view::names(catalog, lacking);
+        for (id, old) in record.renamed.iter().filter(|it| covered.contains(it.0)) {
+            let present = &catalog.volumes[id].name;
+            change.warnings.push(format!("Volume {present} gets the name {old} back, unless a volume outside the protection has it."));
+        }
         if !lacking.is_empty() {
             change.warnings.push(format!(
                 "The point lacks these volumes, which stay unavailable or are erased: {}.",
@@ -136,6 +140,17 @@ pub fn reverse(catalog: &Catalog, name: &str, now_ms: u64) -> Result<RoleChange,
                 volume.name, volume.bytes
             ));
         }
+    }
+    let is_unsent = |id: &_| point.is_none_or(|it| !catalog.covers(it, *id));
+    let unsent = view::names(
+        catalog,
+        record.volumes(Membership::Current).filter(is_unsent),
+    );
+    if !unsent.is_empty() {
+        change.warnings.push(format!(
+            "If the peer lacks one of these volumes, it gets no snapshot, but stays here unchanged as a former volume, renamed if its name is needed: {}.",
+            unsent.join(", ")
+        ));
     }
     if point.is_none() {
         change.warnings.push(

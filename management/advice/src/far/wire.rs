@@ -2,7 +2,7 @@
 
 use isthmus_api::Secret;
 use isthmus_catalog::{
-    Announcement, Contact, Fingerprint, IoLimits, PeerDetails, PointId, Standing, VolumeIdentity,
+    Announcement, Contact, Fingerprint, IoLimits, PeerDetails, PointId, VolumeIdentity,
 };
 use isthmus_transfer::stream::Header;
 use serde::{Deserialize, Serialize};
@@ -33,9 +33,9 @@ pub struct StateRequest {
     pub contact: Contact,
     /// The tag of the last answer. If nothing has changed since, the peer waits a few seconds for a change.
     pub known: Option<u32>,
-    /// The sender's failovers that the peer has not heard of: the protection's id, and the sender's standing.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failovers: Vec<(u64, Standing)>,
+    /// Whether the sender answers the [`Call`]s in the reply.
+    #[serde(default)]
+    pub takes_calls: bool,
 }
 
 /// The answer.
@@ -48,6 +48,36 @@ pub struct StateReply {
     pub details: Option<PeerDetails>,
     /// Changes when it does.
     pub tag: u32,
+    /// The sender's own requests, if it can't connect to the asker.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<Call>,
+}
+
+/// A request that travels in a reply.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Call {
+    /// A random number, which its answer repeats.
+    pub id: u64,
+    /// Its route.
+    pub path: String,
+    /// Its body, which is JSON.
+    pub message: String,
+}
+
+/// The next part of the answer to a [`Call`], for the node that made it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct AnswerPart {
+    /// The call's id.
+    pub id: u64,
+    /// The answer's HTTP status.
+    pub status: u16,
+    /// A part of its body, in Base64. An empty one ends the answer.
+    pub data: String,
+}
+
+impl AnswerPart {
+    /// The longest part, before it is encoded.
+    pub const BYTES_MAX: usize = 1 << 20;
 }
 
 /// Asks for a point's [`Manifest`].

@@ -66,10 +66,7 @@ pub fn schedule(
     // If the leader is late, that is a time in the past.
     let next = calendar.as_ref().filter(|_| !record.is_suspended);
     let next = next.and_then(|it| it.next_after(record.settled_ms.unwrap_or(now_ms)));
-    let mut found = subjects::find(catalog, &record.plan.subjects).unwrap_or_default();
-    if record.plan.repository().is_some() {
-        found = found.for_backup(catalog, &record.plan.subjects);
-    }
+    let found = subjects::find(catalog, &record.plan.subjects).unwrap_or_default();
     let matched = found
         .volumes
         .iter()

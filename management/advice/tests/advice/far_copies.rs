@@ -330,3 +330,35 @@ fn a_superseded_source_is_down() {
     assert_eq!(verdict.level, VerdictLevel::Down, "{verdict:#?}");
     assert_eq!(verdict.findings[0].volumes, ["db"]);
 }
+
+#[test]
+fn a_relocation_that_the_source_has_not_heard_of_is_shown() {
+    let mut cluster = Cluster::receiving();
+    let request = isthmus_catalog::RelocationRequest {
+        turn: 2,
+        force: false,
+    };
+    cluster.about_shop(ProtectionCommand::Relocate(request));
+    assert!(
+        cluster
+            .findings()
+            .concat()
+            .contains("has not begun the relocation")
+    );
+    cluster.about_shop(ProtectionCommand::CancelRelocation);
+    assert_eq!(cluster.findings(), [""; 0]);
+}
+
+#[test]
+fn a_reverse_promises_no_snapshot_of_a_volume_that_the_peer_may_lack() {
+    let mut cluster = Cluster::serving();
+    cluster.protect();
+    cluster.hear_source(vec![PROTECTION_ID, 2]);
+    let change = isthmus_advice::far::roles::reverse(&cluster.catalog, "shop", NOW_MS).unwrap();
+    assert!(
+        change
+            .warnings
+            .iter()
+            .any(|it| it.contains("gets no snapshot") && it.ends_with("db."))
+    );
+}

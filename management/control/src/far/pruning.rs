@@ -3,7 +3,7 @@
 use crate::controller::View;
 use crate::schedules::readers::Readers;
 use crate::schedules::{Calendar, retention};
-use isthmus_catalog::{Catalog, Level, ProtectionCommand, ProtectionRecord};
+use isthmus_catalog::{Catalog, Level, Membership, ProtectionCommand, ProtectionRecord};
 use isthmus_engine::SnapshotId;
 use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
@@ -31,12 +31,22 @@ impl Pruner {
             // Readers leave without a commit.
             self.pruned_at.take_if(|_| !going.is_empty());
             going.retain(|it| !readers.read(*it) || Mutation::PruneReadPoints.is_on());
-            if !going.is_empty() {
+            if !going.is_empty() && members_answer(view, record) {
                 commands.push((name, ProtectionCommand::Prune(going)));
             }
         }
         commands
     }
+}
+
+/// A silent replica may have readers that this leader has not heard of. It leaves the in-sync set before another point can be added.
+fn members_answer(view: &View<'_>, record: &ProtectionRecord) -> bool {
+    let volumes = record
+        .volumes(Membership::Current)
+        .filter_map(|id| view.catalog.volumes.get(&id));
+    volumes
+        .flat_map(|it| &it.in_sync)
+        .all(|it| view.reports.contains_key(&it.node))
 }
 
 fn surplus(catalog: &Catalog, record: &ProtectionRecord, now_ms: u64) -> BTreeSet<SnapshotId> {

@@ -158,7 +158,14 @@ fn unfinished<'a>(
 
 /// Whether a job that fills this disk has to give up, so that clients can still write.
 pub(crate) fn is_nearly_used_up(space: Space) -> bool {
-    space.free_bytes < reserve(space) / LAST_RESERVE_PARTS
+    spare_bytes(space).is_none()
+}
+
+/// The bytes that a job can write before that.
+pub(crate) fn spare_bytes(space: Space) -> Option<u64> {
+    space
+        .free_bytes
+        .checked_sub(reserve(space) / LAST_RESERVE_PARTS)
 }
 
 fn reserve(space: Space) -> u64 {

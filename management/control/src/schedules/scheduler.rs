@@ -185,10 +185,6 @@ impl Schedule<'_> {
         let subjects = &self.record.plan.subjects;
         let mut note = String::new();
         let volumes = subjects::find(view.catalog, subjects).and_then(|mut found| {
-            let is_backup = self.record.plan.repository().is_some();
-            if is_backup {
-                found = found.for_backup(view.catalog, subjects);
-            }
             if found.volumes.is_empty() {
                 return Err(match subjects {
                     Subjects::Named(_) => {
@@ -207,12 +203,8 @@ impl Schedule<'_> {
                 note = format!("skipped {} standby volumes", found.skipped_copies.len());
             }
             // A point exists already, so it needs no room and no pause between transfers.
-            if view.catalog.point_of_copies(&found.volumes).is_some() {
-                return Ok(found.volumes);
-            }
             let is_busy = |id: VolumeId| {
-                view.catalog.intake_of(id).is_some()
-                    && (is_backup || view.catalog.point_of_copy(id).is_none())
+                view.catalog.intake_of(id).is_some() && view.catalog.point_of_copy(id).is_none()
             };
             // A restore from outside may take days, and must not leave the other volumes unprotected.
             let (receiving, others): (BTreeSet<_>, BTreeSet<_>) =
@@ -227,7 +219,7 @@ impl Schedule<'_> {
                 );
                 found.volumes = others;
             }
-            check_room(view, &found.volumes).map(|()| found.volumes)
+            check_room(view, &without_points(view.catalog, &found.volumes)).map(|()| found.volumes)
         });
         DueRun {
             due_ms,
@@ -280,7 +272,8 @@ fn can_succeed(view: &View<'_>, volumes: &BTreeSet<VolumeId>) -> bool {
     let catalog = view.catalog;
     let is_there = |node| view.registered(node).is_some() && catalog.in_active_domain(node);
     let mut records = volumes.iter().filter_map(|id| catalog.volumes.get(id));
-    (catalog.may_take_snapshot(volumes) || catalog.point_of_copies(volumes).is_some())
+    let others = without_points(catalog, volumes);
+    (others.is_empty() || catalog.may_take_snapshot(&others))
         && records.all(
             |volume| match (volume.primary, volume.policy.on_peer_loss) {
                 (_, OnPeerLoss::Suspend) => volume.in_sync.iter().all(|it| is_there(it.node)),
@@ -288,6 +281,14 @@ fn can_succeed(view: &View<'_>, volumes: &BTreeSet<VolumeId>) -> bool {
                 (None, _) => volume.in_sync.iter().any(|it| is_there(it.node)),
             },
         )
+}
+
+/// The volumes that need a new snapshot.
+fn without_points(catalog: &Catalog, volumes: &BTreeSet<VolumeId>) -> BTreeSet<VolumeId> {
+    catalog
+        .split_by_point(volumes)
+        .remove(&None)
+        .unwrap_or_default()
 }
 
 /// What room is left is for writes.

@@ -17,20 +17,6 @@ pub struct Found<'a> {
 }
 
 impl Found<'_> {
-    /// A backup has one snapshot. So its selector takes far copies only if it matches no other volume.
-    #[must_use]
-    pub fn for_backup(mut self, catalog: &Catalog, subjects: &Subjects) -> Self {
-        let (copies, others): (BTreeSet<_>, BTreeSet<_>) = self
-            .volumes
-            .iter()
-            .partition(|it| catalog.volumes[*it].is_standby);
-        if matches!(subjects, Subjects::Selected(_)) && !others.is_empty() {
-            self.volumes = others;
-            self.skipped_copies.extend(copies);
-        }
-        self
-    }
-
     /// Why this selector has given no volume.
     #[must_use]
     pub fn why_none(&self, selector: &str) -> String {

@@ -12,8 +12,8 @@ const READER_KNOWN_WITHIN: u64 = 1_000_000_000;
 #[derive(Default)]
 pub struct Keeping {
     last_transferred: Option<PointId>,
-    /// The points that either end has lost, and whether keep rules were the first cause.
-    gone: BTreeMap<PointId, bool>,
+    /// The points that either end has lost, with the first such end, and whether its keep rules were the cause.
+    gone: BTreeMap<PointId, (usize, bool)>,
 }
 
 impl World {
@@ -31,6 +31,11 @@ impl World {
             .find(|it| it.received_ms.is_some() && !old.contains(it))
         {
             self.checkers.keeping.last_transferred = Some(arrived.id);
+            // While both ends served, this one may have cut a point with the same id.
+            self.checkers
+                .keeping
+                .gone
+                .retain(|id, it| (*id, it.0) != (arrived.id, commit.end));
             if let Some(newest) = commit
                 .before
                 .usable_points(before)
@@ -77,11 +82,10 @@ impl World {
             if before.flaw(point).is_some() && commit.after.point(after, point.id).is_some() {
                 continue;
             }
-            self.checkers
-                .keeping
-                .gone
-                .entry(point.id)
-                .or_insert(is_unasked && !has_yielded && before.flaw(point).is_none());
+            self.checkers.keeping.gone.entry(point.id).or_insert((
+                commit.end,
+                is_unasked && !has_yielded && before.flaw(point).is_none(),
+            ));
             if is_unasked {
                 self.check_deletion(commit, after, point);
             }
@@ -97,7 +101,7 @@ impl World {
         keeping.last_transferred.take_if(is_lost);
         if let Some(id) = keeping
             .last_transferred
-            .take_if(|it| keeping.gone.get(it) == Some(&true))
+            .take_if(|it| keeping.gone.get(it).is_some_and(|it| it.1))
         {
             self.violate(
                 Rule::CommonPoint,

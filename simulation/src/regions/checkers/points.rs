@@ -7,21 +7,25 @@ use crate::regions::content::difference;
 use crate::regions::world::{ENDS, World};
 use isthmus_catalog::{PointId, PointRecord};
 use isthmus_engine::VolumeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An installation, and a volume there.
 type Volume = (usize, VolumeId);
 
 #[derive(Default)]
 pub struct Points {
-    /// The images that were cut, by point and by their volume's id at that end.
-    cut: BTreeMap<(PointId, VolumeId), Image>,
+    /// The images that were cut, by point, cluster id and their volume's id there. Two sources may cut points with one id.
+    cut: BTreeMap<(PointId, u64, VolumeId), Image>,
     /// The names that their volumes had when they were sent.
     names: BTreeMap<Image, String>,
     /// Those of them that the other end has received.
     pub arrived: Vec<Image>,
-    /// For each copy, the volume that its data was first written to.
+    /// For each volume in a point, the volume that its data was first written to.
     originals: BTreeMap<Volume, Volume>,
+    /// The same for each image that was cut. Its volume may be gone before it arrives.
+    cut_from: BTreeMap<Image, Volume>,
+    /// The copies that were lost with a site, and so may be made again.
+    stranded: BTreeSet<Volume>,
 }
 
 impl Points {
@@ -40,6 +44,14 @@ impl World {
         let Some([before, after]) = commit.protections().filter(|_| !commit.is_forced()) else {
             return;
         };
+        let stranded = after
+            .members
+            .keys()
+            .filter(|it| commit.after.is_stranded_copy(**it));
+        self.checkers
+            .points
+            .stranded
+            .extend(stranded.map(|it| (installation, *it)));
         for point in commit
             .after
             .points(after)
@@ -52,7 +64,10 @@ impl World {
                         self.checkers
                             .points
                             .cut
-                            .insert((point.id, image.volume), image);
+                            .insert((point.id, commit.after.cluster_id, image.volume), image);
+                        let own = (installation, image.volume);
+                        let original = *self.checkers.points.originals.entry(own).or_insert(own);
+                        self.checkers.points.cut_from.insert(image, original);
                         self.record_image(image);
                     }
                 }
@@ -98,8 +113,12 @@ impl World {
 
     /// The image that a volume's part of a point was copied from.
     fn cut_for(&self, commit: Commit<'_>, point: PointRecord, volume: VolumeId) -> Option<Image> {
-        let original = VolumeId(commit.after.provenance(point.snapshot, volume).volume_id);
-        self.checkers.points.cut.get(&(point.id, original)).copied()
+        let origin = commit.after.provenance(point.snapshot, volume);
+        self.checkers
+            .points
+            .cut
+            .get(&(point.id, origin.cluster_id, VolumeId(origin.volume_id)))
+            .copied()
     }
 
     /// A new copy has taken the name of an older one.
@@ -120,6 +139,7 @@ impl World {
                 .get(&volume)
                 .unwrap_or(&volume)
                 == original
+                && !self.checkers.points.stranded.contains(&volume)
         };
         // A cluster that has gone back gives its volumes' numbers out again.
         let has_gone_back = (0..2).any(|end| {
@@ -154,13 +174,10 @@ impl World {
                 .names
                 .insert(cut, intake.volumes[&copy.volume].name_in_source.clone());
         }
-        let has_own = (points.cut.values())
-            .any(|it| (it.installation, it.volume) == (copy.installation, copy.volume));
-        let (original, own) = (points.original(cut), points.original(copy));
+        let (original, own) = (points.cut_from[&cut], points.original(copy));
         let earlier = points
             .originals
-            .insert((copy.installation, copy.volume), original)
-            .or(has_own.then_some(own));
+            .insert((copy.installation, copy.volume), original);
         let place = format!(
             "{}: point {} of {}",
             ENDS[copy.end], point.id.number, copy.volume

@@ -13,6 +13,10 @@ impl World {
         let Some([before, after]) = commit.protections() else {
             return;
         };
+        // No node can tell a rollback of all from a power loss. Its effect on a role is that of a failover.
+        self.checkers.may_both_serve |= commit.is_forced()
+            && commit.before.lineage == commit.after.lineage
+            && before.standing != after.standing;
         let (name, heard) = (ENDS[commit.end], after.peer_state());
         let theirs = self
             .protection(1 - commit.end)

@@ -91,9 +91,10 @@ impl World {
             .values()
             .any(|it| it.unreachable.is_some());
         let has_route = |from| {
-            self.able_nodes(1 - end)
-                .into_iter()
-                .any(|to| self.has_route((end, from), (1 - end, to)))
+            self.able_nodes(1 - end).into_iter().any(|to| {
+                self.has_route((end, from), (1 - end, to))
+                    || self.has_route((1 - end, to), (end, from))
+            })
         };
         is_first_pairing && is_unreachable && self.able_nodes(end).into_iter().any(has_route)
     }

@@ -128,6 +128,12 @@ impl Operator {
 
     /// Gives both ends new tokens for each other.
     pub async fn pair(&self) -> Option<()> {
+        let _only_one = self
+            .world
+            .with(|it| it.pairing.clone())
+            .await
+            .lock_owned()
+            .await;
         let tokens = [self.random().await, self.random().await].map(|it| format!("{it:016x}"));
         self.other().accept(tokens[0].clone(), &tokens[1]).await?;
         self.accept(tokens[1].clone(), &tokens[0]).await

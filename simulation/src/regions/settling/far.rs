@@ -194,9 +194,12 @@ impl Operator {
         let has_arrived = move |it: &World| newest(it).is_some_and(|it| it.id.number > last);
         // The volumes that do not exist are always named.
         let is_explained = |it: &World| {
-            let mut problems = (0..2)
-                .filter_map(|end| it.protection(end))
-                .flat_map(|it| it.problem.iter().chain(&it.refusal));
+            let mut problems = (0..2).filter_map(|end| it.protection(end)).flat_map(|it| {
+                it.problem
+                    .iter()
+                    .chain(&it.refusal)
+                    .chain(&it.details.cut_failure)
+            });
             problems.any(|it| {
                 !it.starts_with("volumes are left out")
                     || VOLUMES.iter().all(|name| it.contains(name))

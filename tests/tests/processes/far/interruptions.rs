@@ -108,3 +108,37 @@ fn a_pair_outlives_new_authorities_at_both_ends() {
     write(&pair.near, Node::A1, DEMO, (0, MIB), 3);
     sync_and_compare(&pair.near, &pair.far, &[DEMO]);
 }
+
+#[test]
+fn points_and_roles_go_both_ways_while_only_one_cluster_can_connect() {
+    let pair = Pair::start_apart(&Options::with_volume(4 * MIB as u64));
+    let Pair { near, far } = &pair;
+    // This port does not speak TLS.
+    let useless = format!("--own-address=https://{}", near.addresses(Node::W1).api());
+    pair.join(&[], &[&useless]);
+    write(near, Node::A1, DEMO, (0, 4 * MIB), 1);
+    protect(&pair, "--volume demo");
+    sync_and_compare(near, far, &[DEMO]);
+
+    run(far, "relocate protection shop --to here");
+    until_roles(far, near);
+    write(far, Node::A1, DEMO, (0, MIB), 2);
+    sync_and_compare(far, near, &[DEMO]);
+    run(far, "verify protection shop");
+    run(near, "failover protection shop --yes");
+    until(far, |it| it.role == Role::Superseded);
+
+    run(far, "reverse protection shop --yes");
+    let last = sync(near, far).far_point;
+    run(far, "set peer near --limit 256KiB/s");
+    write(near, Node::A1, DEMO, (0, 4 * MIB), 3);
+    run(near, "sync protection shop");
+    until(far, |it| {
+        it.transfer
+            .as_ref()
+            .is_some_and(|it| it.behind_bytes.is_some_and(|it| it < 4 * MIB as u64))
+    });
+    run(near, "delete peer far");
+    run(far, "set peer near --limit none");
+    assert_eq!(until_problem(far, "unreachable").far_point, last);
+}

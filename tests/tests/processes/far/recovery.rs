@@ -76,3 +76,37 @@ fn a_block_that_is_bad_on_all_replicas_of_the_receiver_is_fetched_again() {
         "{after:#?}"
     );
 }
+
+#[test]
+fn a_copy_that_only_a_lost_site_had_is_made_again() {
+    let mut pair = Pair::start(&Options::with_volume(4 * MIB as u64));
+    pair.far.stop_node(Node::B1);
+    protect(&pair, "--volume demo");
+    sync(&pair.near, &pair.far);
+    run(&pair.far, "set peer near --limit 128KiB/s");
+    write(&pair.near, Node::A1, DEMO, (0, 4 * MIB), 1);
+    run(&pair.near, "sync protection shop");
+    until(&pair.far, |it| {
+        it.transfer
+            .as_ref()
+            .is_some_and(|it| it.behind_bytes.is_some())
+    });
+
+    pair.far.kill_at_once(&[Node::A1]);
+    pair.far.start_node(Node::B1);
+    let Pair { near, far } = &pair;
+    far.until_done(
+        &[
+            "deactivate",
+            "clusterdomain",
+            "site-a",
+            "--wait",
+            "--accept-data-loss",
+        ],
+        SOON,
+    );
+    run(far, "set peer near --limit none");
+    until_problem(far, "its former copy demo-replaced-1");
+    sync_and_compare(near, far, &[DEMO]);
+    run(far, "delete volume demo-replaced-1 --now");
+}

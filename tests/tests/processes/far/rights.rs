@@ -95,9 +95,16 @@ fn a_selector_that_the_peer_chose_takes_no_older_volume_until_an_operator_here_a
     until_roles(far, near);
 
     create(far, "orders");
+    far.until_done(&["delete", "volume", DEMO], SOON);
+    run(far, "undelete volume demo");
     run(far, "set protection shop --keep 3");
     sync_and_compare(far, near, &[DEMO, "orders"]);
     until_problem(far, "payroll was chosen only by the peer");
+    assert_says(
+        &far.domain_ctl(&["sync", "protection", NAME, "--wait"])
+            .complaints,
+        "Warning: volumes are left out",
+    );
     assert_eq!(near.volume("payroll"), None);
 
     run(far, "set protection shop --selector app=shop");

@@ -54,9 +54,10 @@ fn the_copy_of_a_recreated_volume_is_set_aside_with_its_points() {
     }
     let kept = until(far, |it| it.points.len() <= 4);
     assert_eq!(kept.former_volumes, ["demo-replaced-1"]);
-    run(
+    let said = run(
         far,
         &format!("failover protection shop --to-point {} --yes", first.number),
     );
+    assert_says(&said, "demo-replaced-1 gets the name demo back");
     assert_eq!(content(far, Node::A1, DEMO), data);
 }

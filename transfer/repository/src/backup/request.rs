@@ -18,6 +18,8 @@ pub struct BackupRequest<I> {
     pub token: String,
     /// The point in time, since 1970.
     pub time_ms: u64,
+    /// When its job began.
+    pub begun_ms: u64,
     /// Becomes the snapshot's host name.
     pub cluster_name: String,
     /// The snapshot that the images belong to.

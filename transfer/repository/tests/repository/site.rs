@@ -157,6 +157,7 @@ pub fn request<I: Image>(image: I, number: u64, parent: Option<&Backup>) -> Back
     BackupRequest {
         token: format!("job {number}"),
         time_ms: 1_700_000_000_000 + number * 1000,
+        begun_ms: 0,
         cluster_name: "east".into(),
         snapshot: SnapshotIdentity {
             cluster_id: 1,

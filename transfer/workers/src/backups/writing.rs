@@ -109,6 +109,7 @@ fn request(
             None => format!("{}-{}-{time_ms}", writer.token, attempt.job.0),
         },
         time_ms,
+        begun_ms: attempt.record.begun_ms,
         cluster_name: catalog.cluster_name.clone(),
         snapshot: SnapshotIdentity {
             cluster_id: catalog.cluster_id,
@@ -152,7 +153,7 @@ async fn apply_keep_rules(
     backups.retain(|it| {
         it.set == newest.set
             && it.id != newest.id
-            && (schedule.has_adopted_set || it.time_ms >= schedule.created_ms)
+            && (schedule.has_adopted_set || it.time_ms.max(it.begun_ms) >= schedule.created_ms)
     });
     backups.push(newest.clone());
     // A new volume may have the name of a deleted one, and after a rollback its id.

@@ -22,7 +22,13 @@ pub async fn seal(own: &Arc<Node>, peer: u64, token: String) -> Result<SealedSec
 /// Pairs with the cluster that has issued the token.
 pub async fn pair(own: &Node, token: PeerToken, request: PairRequest) -> Result<(), String> {
     let paired = async {
-        let client = PeerClient::new(own, token.addresses, &token.authority, token.secret.0)?;
+        let client = PeerClient::new(
+            own,
+            token.cluster_id,
+            token.addresses,
+            &token.authority,
+            token.secret.0,
+        )?;
         client
             .call::<IgnoredAny>(endpoints::peering_pair::PATH, &request)
             .await

@@ -1,4 +1,5 @@
 //! Requests to a peer's HTTPS API. Any of its data nodes will do, and connections are kept, because a handshake costs two round trips.
+//! While none can be reached, requests go through the mailbox.
 
 use crate::node::{Node, PeerConnections};
 use crate::repositories::peers;
@@ -6,15 +7,19 @@ use crate::seams::Response;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use http::StatusCode;
+use isthmus_advice::far::wire::AnswerPart;
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::endpoints::peering_answer;
 use isthmus_api::{ApiError, fallback};
 use isthmus_catalog::Pairing;
-use isthmus_runtime::timeout;
+use isthmus_runtime::{detach, timeout};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// A node answers within 9 s, and a stream has a frame every 2 s.
 const SILENCE_MAX: Duration = Duration::from_secs(11);
@@ -38,6 +43,7 @@ pub enum PeerError {
 }
 
 /// A client of one peer.
+#[derive(Clone)]
 pub struct PeerClient(Arc<PeerConnections>);
 
 impl PeerClient {
@@ -57,6 +63,7 @@ impl PeerClient {
         };
         let client = PeerClient::new(
             own,
+            pairing.cluster_id,
             pairing.contact.addresses.clone(),
             &pairing.contact.authority,
             token.ok_or_else(lost)?,
@@ -70,6 +77,7 @@ impl PeerClient {
     /// A client that trusts only this authority.
     pub fn new(
         own: &Node,
+        cluster_id: u64,
         addresses: Vec<String>,
         authority: &str,
         token: String,
@@ -81,6 +89,9 @@ impl PeerClient {
             addresses,
             token,
             first: AtomicUsize::new(0),
+            failures: AtomicUsize::new(0),
+            probe: Semaphore::new(1),
+            mailbox: own.mailbox(cluster_id),
         })))
     }
 
@@ -94,8 +105,55 @@ impl PeerClient {
         serde_json::from_slice(&body).map_err(not_understood)
     }
 
-    /// Sends a message to one node after another, until one decides.
+    /// Sends a message, and returns the successful response.
     pub async fn send(&self, path: &str, message: &impl Serialize) -> Result<Response, PeerError> {
+        Ok(self.exchange(path, message).await?.0)
+    }
+
+    /// The same, with the address that has answered; none for the mailbox.
+    pub async fn exchange(
+        &self,
+        path: &str,
+        message: &impl Serialize,
+    ) -> Result<(Response, Option<&str>), PeerError> {
+        let mailbox = &self.0.mailbox;
+        if self.0.failures.load(Relaxed) < self.0.addresses.len() || !mailbox.is_polled() {
+            match self.send_to_any(path, message).await {
+                Err(PeerError::Unreachable(_)) if mailbox.is_polled() => {}
+                decided => return decided.map(|(response, address)| (response, Some(address))),
+            }
+        }
+        self.probe();
+        let posted = mailbox.post(path, serde_json::to_string(message).unwrap_or_default());
+        Ok((checked(posted).await?, None))
+    }
+
+    /// Posts a part of an answer to the node that has asked for it.
+    pub async fn answer(&self, address: &str, part: &AnswerPart) -> Result<(), PeerError> {
+        let body = serde_json::to_vec(part).unwrap_or_default().into();
+        whole(self.send_to(address, peering_answer::PATH, body).await?)
+            .await
+            .map(drop)
+    }
+
+    /// Tries the addresses again, without delaying a request. The peer's refusal of an answer that it has not asked for shows a route.
+    fn probe(&self) {
+        let client = self.clone();
+        detach(async move {
+            if let Ok(_only_one) = client.0.probe.try_acquire() {
+                let _ = client
+                    .send_to_any(peering_answer::PATH, &AnswerPart::default())
+                    .await;
+            }
+        });
+    }
+
+    /// Sends a message to one node after another, until one decides.
+    async fn send_to_any(
+        &self,
+        path: &str,
+        message: &impl Serialize,
+    ) -> Result<(Response, &str), PeerError> {
         let body = Bytes::from(serde_json::to_vec(message).unwrap_or_default());
         let (first, count, mut reasons) = (
             self.0.first.load(Relaxed),
@@ -109,9 +167,13 @@ impl PeerClient {
             {
                 Err(PeerError::Unreachable(why)) => {
                     self.0.first.store((place + 1) % count, Relaxed);
+                    self.0.failures.fetch_add(1, Relaxed);
                     reasons.insert(place, format!("{}: {why}", self.0.addresses[place]));
                 }
-                decided => return decided,
+                decided => {
+                    self.0.failures.store(0, Relaxed);
+                    return Ok((decided?, &self.0.addresses[place]));
+                }
             }
         }
         Err(PeerError::Unreachable(
@@ -120,32 +182,34 @@ impl PeerClient {
     }
 
     async fn send_to(&self, address: &str, path: &str, body: Bytes) -> Result<Response, PeerError> {
-        let sent = timeout(
-            SILENCE_MAX,
-            self.0.http.post(address, path, &self.0.token, body),
-        );
-        let response = (sent.await.map_err(|_| silent())?).map_err(PeerError::Unreachable)?;
-        let status = response.status;
-        if status.is_success() {
-            return Ok(response);
-        }
-        let error = serde_json::from_slice::<ApiError>(&whole(response).await?);
-        let words = error.as_ref().map_or_else(
-            |_| format!("it answers {status}"),
-            |it| format!("{:.400}", it.to_string().replace('\n', " ")),
-        );
-        Err(match status {
-            _ if error.is_ok_and(|it| fallback::lacks_peering(status.as_u16(), &it)) => {
-                PeerError::Unreachable(
-                    "it runs a version without far copies: upgrade it".to_owned(),
-                )
-            }
-            StatusCode::NOT_FOUND => PeerError::Gone(words),
-            StatusCode::PRECONDITION_FAILED => PeerError::NoBase,
-            _ if status.is_client_error() => PeerError::Refused(words),
-            _ => PeerError::Unreachable(words),
-        })
+        checked(self.0.http.post(address, path, &self.0.token, body)).await
     }
+}
+
+/// Waits for a response, and turns a refusal into an error.
+async fn checked(
+    posted: impl Future<Output = Result<Response, String>>,
+) -> Result<Response, PeerError> {
+    let sent = timeout(SILENCE_MAX, posted);
+    let response = (sent.await.map_err(|_| silent())?).map_err(PeerError::Unreachable)?;
+    let status = response.status;
+    if status.is_success() {
+        return Ok(response);
+    }
+    let error = serde_json::from_slice::<ApiError>(&whole(response).await?);
+    let words = error.as_ref().map_or_else(
+        |_| format!("it answers {status}"),
+        |it| format!("{:.400}", it.to_string().replace('\n', " ")),
+    );
+    Err(match status {
+        _ if error.is_ok_and(|it| fallback::lacks_peering(status.as_u16(), &it)) => {
+            PeerError::Unreachable("it runs a version without far copies: upgrade it".to_owned())
+        }
+        StatusCode::NOT_FOUND => PeerError::Gone(words),
+        StatusCode::PRECONDITION_FAILED => PeerError::NoBase,
+        _ if status.is_client_error() => PeerError::Refused(words),
+        _ => PeerError::Unreachable(words),
+    })
 }
 
 /// The next piece of a response's body; none at its end.
@@ -169,7 +233,8 @@ pub fn not_understood(error: serde_json::Error) -> PeerError {
     ))
 }
 
-async fn whole(mut response: Response) -> Result<Vec<u8>, PeerError> {
+/// A response's whole body.
+pub async fn whole(mut response: Response) -> Result<Vec<u8>, PeerError> {
     let mut body = Vec::new();
     while let Some(piece) = piece(&mut response).await? {
         body.extend_from_slice(&piece);

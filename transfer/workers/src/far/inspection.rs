@@ -183,6 +183,9 @@ impl Inspector<'_> {
         (PointRecord { snapshot, .. }, volume): (PointRecord, VolumeId),
         known: Option<Flaw>,
     ) -> Option<Flaw> {
+        if catalog.is_stranded_copy(volume) {
+            return Some(Flaw::Missing(volume));
+        }
         let nodes = Vec::from_iter(members(catalog, volume));
         let is_held = nodes
             .iter()

@@ -12,8 +12,9 @@ use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints;
 use isthmus_catalog::{
     Catalog, Cause, Command, Contact, FarCommand, Level, Pairing, PeerCommand, PointId,
-    ProtectionCommand, Relation, Role, Standing,
+    ProtectionCommand,
 };
+use isthmus_mutation::Mutation;
 use isthmus_runtime::{Instant, now_ms, sleep};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +56,7 @@ impl Poller {
             let request = StateRequest {
                 contact,
                 known,
-                failovers: unheard_failovers(&catalog, &pairing),
+                takes_calls: !Mutation::NeedOwnRoute.is_on(),
             };
             match self.hear(&pairing, request).await {
                 Ok(tag) => (known, failing_since_ms) = (Some(tag), None),
@@ -84,6 +85,7 @@ impl Poller {
             announcement,
             details,
             tag,
+            ..
         } = asked.await.map_err(|it| it.to_string())?;
         let heard = match details.filter(|_| self.own.kvdb.catalog().level >= Level::FOURTH) {
             Some(details) => PeerCommand::HeardInDetail(pairing.cluster_id, announcement, details),
@@ -208,20 +210,4 @@ impl Poller {
             Err(error) => Err(error.to_string()),
         }
     }
-}
-
-/// These go with the request, because the peer may be unable to ask.
-fn unheard_failovers(catalog: &Catalog, pairing: &Pairing) -> Vec<(u64, Standing)> {
-    let unheard = catalog
-        .far
-        .shared_with(pairing.cluster_id)
-        .filter(|(_, record)| {
-            record.standing.role.sends()
-                && record.peer_state().is_some_and(|(theirs, relation)| {
-                    theirs.standing.role == Role::Source && relation != Relation::Same
-                })
-        });
-    unheard
-        .map(|(_, it)| (it.id, it.standing.clone()))
-        .collect()
 }

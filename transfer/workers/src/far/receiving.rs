@@ -6,10 +6,11 @@
 
 use super::client::{self, PeerClient, PeerError};
 use super::pace::Pace;
+use super::room::Room;
 use super::{inspection, relay};
 use crate::commit::Patience;
 use crate::node::Node;
-use crate::seams::Pool;
+use crate::seams::{Observer, Pool};
 use crate::transfers::reading::ImageReader;
 use crate::transfers::stream_job;
 use crate::transfers::writing::{VolumeWriter, commit_step};
@@ -49,6 +50,7 @@ struct Worker {
     peer: u64,
     point: PointId,
     pace: Pace,
+    room: Room,
     /// Held while one of its volumes looks for a route.
     route_search: tokio::sync::Mutex<()>,
 }
@@ -83,15 +85,15 @@ enum Error {
 }
 
 /// Starts the worker of the job with this fencing number.
-pub fn start(own: &Arc<Node>, job: (JobId, u64)) -> Task<()> {
-    let work = || run(Arc::clone(own), job);
+pub fn start(own: &Arc<Node>, cluster: &Arc<dyn Observer>, job: (JobId, u64)) -> Task<()> {
+    let work = || run(Arc::clone(own), Room::new(Arc::clone(cluster)), job);
     // Without threads of a lower priority, it still has to be done.
     (own.spawn(Pool::Jobs, work())).unwrap_or_else(|_| spawn(work()))
 }
 
 /// Works until the job is finished or has failed.
-async fn run(own: Arc<Node>, job: (JobId, u64)) {
-    let Some(worker) = Worker::new(own, job) else {
+async fn run(own: Arc<Node>, room: Room, job: (JobId, u64)) {
+    let Some(worker) = Worker::new(own, room, job) else {
         return;
     };
     if relay::of(&worker.own, worker.peer).is_some() {
@@ -109,7 +111,7 @@ async fn run(own: Arc<Node>, job: (JobId, u64)) {
 }
 
 impl Worker {
-    fn new(own: Arc<Node>, job: (JobId, u64)) -> Option<Worker> {
+    fn new(own: Arc<Node>, room: Room, job: (JobId, u64)) -> Option<Worker> {
         let catalog = own.kvdb.catalog();
         let IntakeSource::Peer { protection, point } =
             catalog.jobs.get(job.0)?.intake()?.source.clone()
@@ -125,6 +127,7 @@ impl Worker {
             peer,
             point,
             pace,
+            room,
             route_search: tokio::sync::Mutex::default(),
         })
     }
@@ -139,6 +142,7 @@ impl Worker {
         else {
             return Ok(());
         };
+        self.room.reset().await;
         let holdings = inspection::holdings(
             &self.own,
             &catalog,
@@ -260,7 +264,7 @@ impl Worker {
             return match imported {
                 Some((seed, _)) if self.equals(before, id, seed).await? => Ok(Method::Compare),
                 _ => Err(failed(&format!(
-                    "the receiver's volume {} was written since it was imported, so it can't be used as the initial copy: delete it there, or restore it to the import",
+                    "the receiver's volume {} was written since it was imported, so it can't be used as the initial copy: the source lacks those writes, so export or back it up first; then delete it there, or restore it to the import",
                     catalog.volumes[&id].name
                 ))),
             };
@@ -424,7 +428,7 @@ impl Part<'_> {
             while let Some(item) = decoder.next_item()? {
                 is_inside_frame = false;
                 match item {
-                    Item::Header(header, _) => self.check_header(&header, &request)?,
+                    Item::Header(header, _) => self.check_header(&header, &request).await?,
                     Item::Frame(frame) => {
                         match frame.record()? {
                             Record::Data { offset, data } => {
@@ -449,7 +453,7 @@ impl Part<'_> {
         Ok(decoder.finish()?)
     }
 
-    fn check_header(&mut self, header: &Header, request: &ImageRequest) -> Result<(), Error> {
+    async fn check_header(&mut self, header: &Header, request: &ImageRequest) -> Result<(), Error> {
         let is_ours = Some(provenance(&header.snapshot)) == self.planned.provenance
             && header.volume.bytes == self.planned.bytes;
         if !is_ours
@@ -459,6 +463,14 @@ impl Part<'_> {
             return Err(failed(
                 "the peer sent a different stream than was requested",
             ));
+        }
+        if let (None, None, Some(bytes)) = (self.counted, &request.ranges, header.data_bytes) {
+            let (worker, catalog) = (self.worker, self.worker.own.kvdb.catalog());
+            worker
+                .room
+                .claim(&catalog, self.id, bytes)
+                .await
+                .map_err(|it| failed(&it))?;
         }
         self.counted = self
             .counted

@@ -1,12 +1,15 @@
 //! Reaches a peer through another data node, if this one has no route. Streams are not relayed: their job moves to that node.
 
-use super::client::{PeerClient, PeerError, not_understood};
+use super::callbacks;
+use super::client::{PeerClient, PeerError, not_understood, whole};
 use crate::commit::KVDB_WITHIN;
 use crate::node::Node;
 use crate::seams::Service;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::endpoints::peering_state;
 use isthmus_catalog::Pairing;
 use isthmus_engine::NodeId;
 use isthmus_mutation::Mutation;
@@ -135,8 +138,11 @@ async fn directly<T: DeserializeOwned>(
     path: &str,
     message: &impl Serialize,
 ) -> Result<T, PeerError> {
-    PeerClient::of(own, pairing)
-        .await?
-        .call(path, message)
-        .await
+    let client = PeerClient::of(own, pairing).await?;
+    let (response, address) = client.exchange(path, message).await?;
+    let body = whole(response).await?;
+    if let Some(address) = address.filter(|_| path == peering_state::PATH) {
+        callbacks::answer(own, (&client, address), pairing.admits, &body);
+    }
+    serde_json::from_slice(&body).map_err(not_understood)
 }

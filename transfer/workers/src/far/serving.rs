@@ -1,26 +1,38 @@
-//! Answers a peer. It can read only the points of protections that it shares, choose which of them are kept for it, and announce a
-//! failover.
+//! Answers a peer. It can read only the points of protections that it shares, and choose which of them are kept for it.
 
 use super::calls::own_digests;
-use crate::commit::Patience;
+use crate::commit::{KVDB_WITHIN, Patience};
 use crate::node::Node;
-use crate::seams::Observer;
-use crate::transfers::export::ExportOrder;
-use isthmus_advice::far::wire::{ImageRequest, Manifest, PointRequest, StateReply, StateRequest};
+use crate::seams::{Observer, Response};
+use crate::transfers::export::{self, ExportOrder};
+use futures_util::future::OptionFuture;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use http::StatusCode;
+use isthmus_advice::far::wire::{
+    AnswerPart, ImageRequest, Manifest, PointRequest, StateReply, StateRequest,
+};
 use isthmus_advice::far::{plan, transfer, view};
-use isthmus_advice::rejection::{Rejection, RejectionKind};
+use isthmus_advice::rejection::{Rejection, RejectionKind, Unavailable};
 use isthmus_api::ApiError;
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::endpoints::{
+    peering_answer, peering_data, peering_digests, peering_point, peering_state,
+};
 use isthmus_catalog::{
-    Announcement, Catalog, Cause, Command, FarCommand, Fingerprint, Level, PeerCommand,
-    PeerDetails, PeerRecord, ProtectionCommand,
+    Announcement, Catalog, Cause, Command, FarCommand, Fingerprint, PeerCommand, PeerDetails,
+    PeerRecord, ProtectionCommand,
 };
 use isthmus_runtime::{now_ms, timeout};
 use isthmus_transfer::digests::Digests;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a request for the state waits for a change, and how long while a transfer has progress to tell.
 const WAITS: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(1));
+/// As in the admin API.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(9);
 
 /// The peer that calls, as a majority knows it.
 pub struct Asker {
@@ -51,10 +63,12 @@ impl Asker {
     }
 
     /// This cluster's state. If the peer knows it already, the answer waits a little for a change.
+    ///
+    /// A callback has no observer. Its answer has neither the transfers' progress nor calls.
     pub async fn state(
         self,
         request: StateRequest,
-        observer: &dyn Observer,
+        observer: Option<&dyn Observer>,
     ) -> Result<StateReply, Rejection> {
         let cluster_id = self.record.pairing.cluster_id;
         let command = FarCommand::Peer(
@@ -62,17 +76,8 @@ impl Asker {
             PeerCommand::Introduced(cluster_id, request.contact),
         );
         self.commit(command).await?;
-        // While this cluster's own requests are answered, those bring the whole state, and in order.
-        if self.catalog.level >= Level::FOURTH && self.record.unreachable.is_some() {
-            for (name, record) in Vec::from_iter(self.catalog.far.shared_with(cluster_id)) {
-                if let Some((id, standing)) = request.failovers.iter().find(|it| it.0 == record.id)
-                {
-                    let told = ProtectionCommand::Told(*id, standing.clone());
-                    self.commit(FarCommand::Protection(name.clone(), told))
-                        .await?;
-                }
-            }
-        }
+        let mailbox =
+            (request.takes_calls && observer.is_some()).then(|| self.own.mailbox(cluster_id));
 
         let state = |catalog: &Catalog| {
             catalog
@@ -102,12 +107,19 @@ impl Asker {
                 }
             };
             // Without a change, the peer gets the same state again.
-            let _ = timeout(within, changed).await;
+            tokio::select! {
+                biased;
+                _ = timeout(within, changed) => {}
+                Some(()) = OptionFuture::from(mailbox.as_ref().map(|it| it.wait())) => {}
+            }
         }
         let newest = state(&catalog).ok_or_else(removed)?;
         let (tag, (mut announcement, details)) = (tag(&newest), newest);
         announcement.bytes_per_second_max = isthmus_control::far::own_limit(&self.record, now_ms());
-        if is_receiving(&catalog) && Some(tag) == request.known {
+        if let Some(observer) = observer
+            && is_receiving(&catalog)
+            && Some(tag) == request.known
+        {
             let observations = observer.observe().await;
             for (name, state) in &mut announcement.protections {
                 state.progress = view::progress(
@@ -122,6 +134,7 @@ impl Asker {
             announcement,
             details,
             tag,
+            calls: mailbox.map(|it| it.collect()).unwrap_or_default(),
         })
     }
 
@@ -178,6 +191,13 @@ impl Asker {
         })
     }
 
+    /// Takes a part of the peer's answer to a call of this node.
+    pub async fn deliver(self, part: AnswerPart) -> Result<(), Rejection> {
+        let mailbox = self.own.mailbox(self.record.pairing.cluster_id);
+        (mailbox.deliver(part).await)
+            .ok_or_else(|| Rejection::not_found("this node does not wait for that answer"))
+    }
+
     fn check_shared(&self, protection: &str) -> Result<(), Rejection> {
         plan::check_shared(&self.catalog, protection, self.record.pairing.cluster_id)
     }
@@ -194,6 +214,52 @@ impl Asker {
             self.own.commit(cause, command, Patience::Brief).await?;
         }
         Ok(())
+    }
+}
+
+/// Answers a request that has not come through the admin API.
+pub async fn respond(
+    own: &Arc<Node>,
+    token: Fingerprint,
+    (path, message): (&str, &[u8]),
+    observer: Option<&dyn Observer>,
+) -> Response {
+    let served = async {
+        let catalog = own.kvdb.confirm(KVDB_WITHIN).await.map_err(Unavailable)?;
+        let asker = Asker::of(own, catalog, Some(token))?;
+        Ok(match path {
+            peering_state::PATH => json(200, &asker.state(parsed(message)?, observer).await?),
+            peering_point::PATH => json(200, &asker.point(parsed(message)?).await?),
+            peering_digests::PATH => json(200, &asker.digests(parsed(message)?).await?),
+            peering_answer::PATH => json(200, &asker.deliver(parsed(message)?).await?),
+            peering_data::PATH => {
+                let stream = export::begin(Arc::clone(own), asker.data(parsed(message)?)?);
+                Response {
+                    status: StatusCode::OK,
+                    body: stream.map_err(|it| it.to_string()).boxed(),
+                }
+            }
+            _ => return Err(Rejection::field("the route", "this version lacks it")),
+        })
+    };
+    let late = |_| {
+        Err(Rejection::unavailable(ApiError::new(
+            "the request timed out",
+        )))
+    };
+    let served = timeout(RESPONSE_WITHIN, served).await.unwrap_or_else(late);
+    served.unwrap_or_else(|it| json(it.kind.status(), &it.error))
+}
+
+fn parsed<T: DeserializeOwned>(message: &[u8]) -> Result<T, Rejection> {
+    serde_json::from_slice(message).map_err(|it| Rejection::field("the message", it.to_string()))
+}
+
+fn json(status: u16, message: &impl Serialize) -> Response {
+    let body = serde_json::to_vec(message).unwrap_or_default();
+    Response {
+        status: StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+        body: stream::iter([Ok(body.into())]).boxed(),
     }
 }
 

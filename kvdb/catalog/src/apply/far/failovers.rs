@@ -6,6 +6,7 @@ use crate::command::Cause;
 use crate::level::Level;
 use crate::record::{
     Catalog, Flaw, JobId, JobOutcome, Membership, PointRecord, ProtectionRecord, Role, Standing,
+    WorkOwner,
 };
 use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
@@ -234,8 +235,16 @@ impl Catalog {
             .first()
             .ok_or_else(|| Refusal::Conflict("the point's volumes were deleted".to_owned()))?;
         self.restore_volumes(&volumes, point.snapshot, &before, true, cause.at_ms)?;
-        self.begin_restore_job(first, cause);
+        let is_begun = self.begin_restore_job(first, cause).is_some();
         let job = JobId(self.jobs.last_id);
+        if is_begun && self.level >= Level::FOURTH {
+            let owner = WorkOwner {
+                kind: "protection".to_owned(),
+                name: name.to_owned(),
+                ..WorkOwner::default()
+            };
+            self.jobs.edit(job, |it| it.owner = Some(owner));
+        }
         self.edit_protection(name, |it| it.restore = Some((job, before.clone())));
         Ok(before)
     }

@@ -58,6 +58,40 @@ impl Catalog {
         self.describe_flaw(record, newest).filter(|_| counts)
     }
 
+    /// Whether the volume is a far copy whose only in-sync replicas are at an inactive site. That may never return, so the next transfer
+    /// makes a new copy.
+    #[must_use]
+    pub fn is_stranded_copy(&self, id: VolumeId) -> bool {
+        let copy = self
+            .volumes
+            .get(&id)
+            .filter(|it| it.is_standby && self.level >= Level::FOURTH && !self.is_unproven(id));
+        copy.is_some_and(|it| {
+            !it.in_sync.is_empty() && !it.in_sync.iter().any(|it| self.in_active_domain(it.node))
+        })
+    }
+
+    /// The volume has just become stranded. Its transfer or failover could neither finish nor be undone, and would block all later ones.
+    pub(in crate::apply) fn abandon_copy(&mut self, id: VolumeId) {
+        let Some(copy) = self
+            .volumes
+            .get(&id)
+            .filter(|it| it.is_standby && self.level >= Level::FOURTH && !it.in_sync.is_empty())
+        else {
+            return;
+        };
+        let why = format!("volume {} was lost with its site", copy.name);
+        match copy.restore {
+            Some(restore) if self.has_begun_writing(restore) => {
+                self.turn_back(id, &why);
+                self.volumes.edit(id, |it| it.end_restore(Some(&why)));
+            }
+            Some(restore) => _ = self.fail_snapshot(restore.before, &why),
+            None => {}
+        }
+        self.doubt_points(id);
+    }
+
     /// The volume may have lost writes, and points with them.
     pub(in crate::apply) fn doubt_points(&mut self, volume: VolumeId) {
         let Some((name, record)) = self.protection_of(volume) else {

@@ -154,37 +154,6 @@ impl Catalog {
         })
     }
 
-    /// The peer has failed over, and this cluster may be unable to ask it.
-    pub(super) fn note_told(
-        &mut self,
-        name: &str,
-        id: u64,
-        standing: &Standing,
-        at_ms: u64,
-    ) -> Result<Outcome, Refusal> {
-        let record = self.protection(name)?;
-        let is_news = record.id == id
-            && record.standing.role == Role::Source
-            && standing.role.sends()
-            && (1..=Direction::TURNS_MAX).contains(&standing.direction.0.len())
-            && matches!(
-                record.standing.direction.relation(&standing.direction),
-                Relation::Behind | Relation::Diverged
-            );
-        if !is_news {
-            return Ok(Outcome::done(false));
-        }
-        let mut state = record.heard.clone().unwrap_or_else(|| ProtectionState {
-            newest: None,
-            problem: None,
-            ..self.protection_state(record)
-        });
-        state.standing = standing.clone();
-        self.edit_protection(name, |it| it.heard = Some(state.clone()));
-        let news = self.hear_protection(name, &state, false, at_ms)?;
-        Ok(news.map_or(Outcome::done(true), |it| Outcome::Audited(Answer::Done, it)))
-    }
-
     /// Makes this end the receiver of a protection that the peer offers. Returns the end of the text for the audit trail.
     fn accept_protection(
         &mut self,

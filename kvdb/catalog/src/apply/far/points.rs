@@ -161,13 +161,15 @@ impl Catalog {
                     snapshot,
                     received_ms: None,
                 });
-                it.cutting = None;
+                (it.cutting, it.details.cut_failure) = (None, None);
             }),
             Some((_, SnapshotState::Failed { why })) => {
                 self.stop_cutting(name);
-                self.edit_protection(name, |it| {
-                    it.problem = Some(cut(&format!("the last point failed: {why}")))
-                });
+                let why = Some(cut(&format!("the last point failed: {why}")));
+                match self.level >= Level::FOURTH {
+                    true => self.edit_protection(name, |it| it.details.cut_failure = why),
+                    false => self.edit_protection(name, |it| it.problem = why),
+                }
             }
             None => self.stop_cutting(name),
         }

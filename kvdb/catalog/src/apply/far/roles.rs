@@ -69,6 +69,7 @@ impl Catalog {
         };
         let is_empty = record.serves() && record.volumes(Membership::Current).next().is_none();
         (record.describe_suspension(name))
+            .or(record.details.cut_failure.clone())
             .or(problem.map(|it| format!("at the receiver, {it}")))
             .or(is_empty.then(|| "it has no volumes".to_owned()))
     }
@@ -313,6 +314,7 @@ impl Catalog {
                 (it.problem, it.failures, it.request, it.refusal) = (None, (0, 0), None, None);
                 (it.role_since_ms, it.is_demoted) = (at_ms, false);
                 it.details.options.is_suspended &= standing.role.has_copies();
+                it.details.cut_failure.take_if(|_| !standing.role.sends());
                 it.has_own_writes |= standing.role == Role::Superseded;
             }
             it.standing = standing;

@@ -7,7 +7,7 @@ use crate::level::Level;
 use crate::record::{Catalog, Membership, PointRecord, SnapshotRecord, WorkOwner};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Begins the holder of a schedule's hold. No user's name has a space.
 const HOLDER_PREFIX: &str = "schedule ";
@@ -33,6 +33,22 @@ impl Catalog {
         let mut points = volumes.iter().map(|it| self.point_of_copy(*it));
         let first = points.next()??;
         points.all(|it| it == Some(first)).then_some(first)
+    }
+
+    /// The volumes by the snapshots of their points. The others are under `None`.
+    #[must_use]
+    pub fn split_by_point(
+        &self,
+        volumes: &BTreeSet<VolumeId>,
+    ) -> BTreeMap<Option<SnapshotId>, BTreeSet<VolumeId>> {
+        let mut parts = BTreeMap::<_, BTreeSet<_>>::new();
+        for &id in volumes {
+            parts
+                .entry(self.point_of_copy(id).map(|it| it.snapshot))
+                .or_default()
+                .insert(id);
+        }
+        parts
     }
 
     /// The time of a snapshot of these volumes that is taken now: no later than the data of any copy among them.

@@ -49,9 +49,8 @@ impl Catalog {
             job?.blocked_since_ms
                 .map(|_| "its transfer is blocked".to_owned())
         };
-        record
-            .problem
-            .clone()
+        (record.details.cut_failure.clone())
+            .or_else(|| record.problem.clone())
             .or_else(|| self.describe_newest_flaw(record))
             .or_else(blocked)
     }

@@ -290,7 +290,7 @@ impl Catalog {
             },
         };
         match &task.schedule {
-            Some(schedule) => self.end_named_run(schedule, &task.snapshot_name, state),
+            Some(schedule) => self.end_scheduled_backup(schedule, &task.snapshot_name, state),
             // A client reports its own failures, and a backup by hand would not replace its backup.
             None if matches!(end.outcome, JobOutcome::Failed(_)) && task.files.is_none() => {
                 self.edit_backups(&job.repository, &task.volumes, |it| it.failed = Some(id));

@@ -180,26 +180,6 @@ fn only_the_same_installation_continues_a_protection_that_it_has_deleted() {
 }
 
 #[test]
-fn a_source_closes_its_volumes_when_the_peer_tells_it_of_a_failover() {
-    let mut cluster = Cluster::receiver();
-    cluster.done(fail_over(None));
-    for (id, turns, serves) in [
-        (1, vec![1], true),
-        (9, vec![1, 2, 3], true),
-        (1, vec![1, 2, 3], false),
-    ] {
-        cluster.done(protection(ProtectionCommand::Told(
-            id,
-            Standing {
-                role: Role::Source,
-                direction: Direction(turns),
-            },
-        )));
-        assert_eq!(cluster.p().serves(), serves);
-    }
-}
-
-#[test]
 fn a_suspended_receiver_neither_fetches_nor_deletes() {
     let mut cluster = Cluster::receiver();
     cluster.done(offer(4, 2));
@@ -271,4 +251,49 @@ fn schedules_share_the_newest_point_during_a_transfer_and_it_expires_after_the_l
         }));
     }
     assert_eq!(cluster.pruned(), [4]);
+}
+
+#[test]
+fn the_restore_of_a_failover_belongs_to_its_protection() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(fail_over(Some(2)));
+    let (_, job) = cluster.catalog.jobs.running().next().unwrap();
+    assert_eq!(
+        job.owner.as_ref().map(|it| (&*it.kind, &*it.name)),
+        Some(("protection", "p"))
+    );
+}
+
+#[test]
+fn a_failed_cut_stays_a_problem_until_another_succeeds() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(fail_over(None));
+    cluster.done(heard(1, |it| {
+        it.standing = Standing {
+            role: Role::Receiver,
+            direction: Direction(vec![1, 2]),
+        }
+    }));
+    let cut = |after: u64| {
+        protection(ProtectionCommand::Cut {
+            after,
+            snapshot: format!("after-{after}"),
+            volumes: [DEMO].into(),
+            note: None,
+        })
+    };
+    cluster.done(cut(3));
+    let (snapshot, why) = (cluster.id("after-3"), "no primary".to_owned());
+    cluster.done(Command::Snapshot(SnapshotCommand::Fail { snapshot, why }));
+    cluster.done(cut(4));
+    assert!(
+        cluster
+            .catalog
+            .transfer_problem(cluster.p())
+            .unwrap()
+            .ends_with("no primary")
+    );
+    assert!(cluster.catalog.check_relocation("p").is_err());
+    cluster.cut_demo();
+    assert_eq!(cluster.catalog.transfer_problem(cluster.p()), None);
 }

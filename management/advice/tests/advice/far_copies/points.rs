@@ -126,7 +126,7 @@ fn a_point_is_dated_by_its_age_if_the_clocks_differ() {
 }
 
 #[test]
-fn the_hourly_rule_keeps_the_newest_point_of_each_hour() {
+fn the_hourly_rule_keeps_the_newest_point_of_each_hour_and_waits_for_a_silent_replica() {
     let mut catalog = upgraded_receiver();
     catalog.far.protections["shop"].details.options.keep.hourly = 3;
     let view = View {
@@ -137,6 +137,10 @@ fn the_hourly_rule_keeps_the_newest_point_of_each_hour() {
         now: Time(0),
         now_ms: NOW_MS,
     };
+    assert!(Points::default().look(&view).commands.is_empty());
+    let reports =
+        &isthmus_advice::observation::reports(&catalog, &Cluster::paired().facts().observations);
+    let view = View { reports, ..view };
     let prune = ProtectionCommand::Prune([10, 11, 13, 14, 16].map(SnapshotId).into());
     let commands = Vec::from_iter(
         Points::default()
