@@ -1,7 +1,7 @@
 //! A data node's part in far copies (decisions 74 and 88).
 //!
-//! Reading order: `client` (requests to a peer), `relay` (the same through another node), `mailbox` and `callbacks` (the same over the peer's
-//! connections), `turn` (which node polls and inspects), `polling` (hears the peer, and begins transfers), `inspection` (which points are
+//! Reading order: `client` (requests to a peer), `relay` (the same through another node), `callbacks` (the answers to a peer that has no
+//! route), `turn` (which node polls and inspects), `polling` (hears the peer, and begins transfers), `inspection` (which points are
 //! usable), `receiving` (the worker of a transfer), `pace` (its rate limit and progress), `room` (its need for space), [`serving`] (answers
 //! a peer), [`calls`] (what the admin API asks for).
 
@@ -9,7 +9,6 @@ mod callbacks;
 pub mod calls;
 mod client;
 pub(crate) mod inspection;
-pub(crate) mod mailbox;
 mod pace;
 pub(crate) mod polling;
 pub(crate) mod receiving;

@@ -3,7 +3,7 @@
 //! They reach the world only through [`seams`] and [`isthmus_runtime`], so `isthmusd` and the simulator run the same code.
 //!
 //! Reading order: [`seams`], [`node`] (what the workers of one node share), `commit`, [`supervisor`], [`transfers`] (reading snapshots and
-//! writing volumes), [`repositories`], `backups`, [`far`].
+//! writing volumes), [`repositories`], `backups`, `mailbox`, [`far`].
 
 #![allow(rustdoc::private_intra_doc_links)]
 
@@ -11,6 +11,7 @@ mod backups;
 mod commit;
 pub mod far;
 pub mod images;
+mod mailbox;
 pub mod node;
 pub mod repositories;
 pub mod seams;

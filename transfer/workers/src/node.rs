@@ -1,6 +1,6 @@
 //! The state that all workers of one node share.
 
-use crate::far::mailbox::Mailbox;
+use crate::mailbox::Mailbox;
 use crate::seams::Https;
 use crate::seams::{Kvdb, Machine, PeerLink, Pool, Seams, Sessions, Volumes};
 use crate::transfer_reports::Transfers;

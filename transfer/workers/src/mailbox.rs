@@ -1,5 +1,5 @@
 //! Requests to a peer that this node can't connect to, but that polls it. They leave with the reply to that poll, and the peer posts their
-//! answers in parts (`callbacks`).
+//! answers in parts (`far::callbacks`).
 
 use crate::seams::Response;
 use base64::Engine;
