@@ -139,11 +139,15 @@ impl Catalog {
                     differences.kept.push(what);
                 }
                 volume.bytes = held.bytes.max(saved.bytes);
-                volume.labels = saved.labels.clone();
+                // A far copy gets each change of its source's settings only once.
+                let mut protections = catalog.far.protections.values();
+                let is_copy = protections.any(|it| it.details.source_settings.contains_key(&id));
+                let settings = if is_copy { held } else { saved };
+                volume.labels = settings.labels.clone();
                 volume.policy = VolumePolicy {
                     // It says how the records on the disks were written.
                     durability: held.policy.durability,
-                    ..saved.policy.clone()
+                    ..settings.policy.clone()
                 };
                 // A name that is in use stays with the volume that clients reach by it.
                 if catalog.volumes.named(&saved.name).is_none() {
