@@ -13,6 +13,8 @@ impl Simulation {
         }
         for (&id, volume) in &after.volumes {
             let Some(old) = before.volumes.get(&id) else {
+                // A forced generation that finds a volume knows none of its restores either.
+                self.checkers.half_restores.forget(id);
                 continue;
             };
             let checker = &mut self.checkers.half_restores;

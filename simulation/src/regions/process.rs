@@ -101,6 +101,14 @@ impl World {
         }
     }
 
+    /// Whether no running node of a cluster has the key to its peer's token.
+    pub fn lacks_peer_key(&self, end: usize) -> bool {
+        self.catalog(end).far.peers.values().any(|peer| {
+            let mut processes = self.processes.iter().filter(|(place, _)| place.0 == end);
+            processes.all(|(_, it)| it.node.machine.key(peer.pairing.token.key).is_none())
+        })
+    }
+
     fn start_process(&mut self, place @ (end, index): Place) {
         let (token, wall_origin_ms) = (self.random.next_u64(), self.wall_origin_ms(end));
         let cluster = &mut self.ends[end].cluster;

@@ -10,6 +10,7 @@ use super::operator::backups::SCHEDULE;
 use super::operator::{Operator, insist, until};
 use super::world::{ENDS, Handle, World};
 use isthmus_catalog::{Catalog, Command, DomainState, JobId, JobKind, JobRecord, ScheduleCommand};
+use isthmus_engine::VolumeId;
 use isthmus_runtime::sleep;
 use std::time::Duration;
 
@@ -25,13 +26,14 @@ pub async fn run(world: &Handle) {
         .with(|it| it.note("operator", || "faults end".to_owned()))
         .await;
     let is_healed = until(world, HEALED_WITHIN, |it| {
-        (0..2).all(|end| it.describe_unhealed(end).is_none())
+        (0..2).all(|end| it.describe_unhealed(end, |_| false).is_none())
     });
-    if !is_healed.await {
-        let what = world
-            .with(|it| (0..2).find_map(|end| it.describe_unhealed(end)))
-            .await
-            .unwrap_or_default();
+    let unhealed = |it: &mut World| {
+        (0..2).find_map(|end| it.describe_unhealed(end, |id| it.has_lost_blocks(end, id)))
+    };
+    if !is_healed.await
+        && let Some(what) = world.with(unhealed).await
+    {
         return world.violate(Rule::Cluster, what).await;
     }
     let [east, west] = [0, 1].map(|end| Operator {
@@ -65,7 +67,11 @@ pub async fn run(world: &Handle) {
 }
 
 impl World {
-    fn describe_unhealed(&self, end: usize) -> Option<String> {
+    fn describe_unhealed(
+        &self,
+        end: usize,
+        is_excused: impl Fn(VolumeId) -> bool,
+    ) -> Option<String> {
         let (catalog, name) = (self.catalog(end), ENDS[end]);
         if self.able_nodes(end).len() < self.ends[end].cluster.scenario().world.data_nodes().count()
             || catalog
@@ -75,12 +81,27 @@ impl World {
         {
             return Some(format!("{name}: a site stays inactive, or a node away"));
         }
-        let (id, volume) = (catalog.volumes.live())
-            .find(|(_, it)| !it.is_closed_by_restore() && it.in_sync.len() != it.replicas.len())?;
+        let (id, volume) = (catalog.volumes.live()).find(|(id, it)| {
+            !it.is_closed_by_restore() && it.in_sync.len() != it.replicas.len() && !is_excused(**id)
+        })?;
         Some(format!(
             "{name}: a replica of {} ({id}) stays out of sync; its origin is {:?}",
             volume.name, volume.origin
         ))
+    }
+
+    /// Whether every in-sync replica reports bad blocks, of which `status` warns. If their checksums are lost too, a resync spares the other
+    /// replica's copy, and waits until they are written again. Only the runs of one cluster do that.
+    fn has_lost_blocks(&self, end: usize, id: VolumeId) -> bool {
+        let cluster = &self.ends[end].cluster;
+        let facts = cluster.facts(self.able_nodes(end)[0]);
+        let mut members = self.catalog(end).volumes[&id].in_sync.iter();
+        cluster.scenario().has_rot()
+            && members.all(|it| {
+                facts
+                    .runtime(it.node, id)
+                    .is_some_and(|it| it.disk.bad_blocks > 0)
+            })
     }
 
     /// Whether a job may wait for longer than a run: for an operator to repair the store, or for an abandoned lock to expire.

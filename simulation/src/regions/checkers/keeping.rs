@@ -4,7 +4,7 @@
 use super::{Commit, Rule, Sight};
 use crate::regions::world::{ENDS, World};
 use isthmus_catalog::{Flaw, Level, PointId, PointRecord, ProtectionRecord};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The leader decides by reports, so a deletion that it proposed before a client came may still be committed. In nanoseconds.
 const READER_KNOWN_WITHIN: u64 = 1_000_000_000;
@@ -14,6 +14,8 @@ pub struct Keeping {
     last_transferred: Option<PointId>,
     /// The points that either end has lost, with the first such end, and whether its keep rules were the cause.
     gone: BTreeMap<PointId, (usize, bool)>,
+    /// The points that have had a flaw. A transfer ignores them, and they may become usable again while it runs.
+    flawed: BTreeSet<PointId>,
 }
 
 impl World {
@@ -26,6 +28,10 @@ impl World {
             Vec::from_iter(commit.before.points(before)),
             Vec::from_iter(commit.after.points(after)),
         );
+        let flawed = old
+            .iter()
+            .filter(|it| before.flaw(**it).is_some_and(|it| it != Flaw::Unchecked));
+        self.checkers.keeping.flawed.extend(flawed.map(|it| it.id));
         if let Some(arrived) = new
             .iter()
             .find(|it| it.received_ms.is_some() && !old.contains(it))
@@ -39,7 +45,7 @@ impl World {
             if let Some(newest) = commit
                 .before
                 .usable_points(before)
-                .next_back()
+                .rfind(|it| !self.checkers.keeping.flawed.contains(&it.id))
                 .filter(|it| it.id.number >= arrived.id.number)
             {
                 let what = format!(
@@ -82,10 +88,13 @@ impl World {
             if before.flaw(point).is_some() && commit.after.point(after, point.id).is_some() {
                 continue;
             }
-            self.checkers.keeping.gone.entry(point.id).or_insert((
-                commit.end,
-                is_unasked && !has_yielded && before.flaw(point).is_none(),
-            ));
+            let is_base = before.flaw(point).is_none()
+                && !commit.before.volumes_of_point(before, point).is_empty();
+            self.checkers
+                .keeping
+                .gone
+                .entry(point.id)
+                .or_insert((commit.end, is_unasked && !has_yielded && is_base));
             if is_unasked {
                 self.check_deletion(commit, after, point);
             }

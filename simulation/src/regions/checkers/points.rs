@@ -24,11 +24,23 @@ pub struct Points {
     originals: BTreeMap<Volume, Volume>,
     /// The same for each image that was cut. Its volume may be gone before it arrives.
     cut_from: BTreeMap<Image, Volume>,
+    /// Tells a volume from another one with its id.
+    created_ms: BTreeMap<Volume, u64>,
     /// The copies that were lost with a site, and so may be made again.
     stranded: BTreeSet<Volume>,
 }
 
 impl Points {
+    /// A cluster that has gone back may have an erased volume again, or give its id to a new one.
+    fn forget_reused_ids(&mut self, installation: usize, commit: Commit<'_>) {
+        for (id, volume) in &commit.after.volumes {
+            let key = (installation, *id);
+            if self.created_ms.insert(key, volume.created_ms) != Some(volume.created_ms) {
+                self.originals.remove(&key);
+            }
+        }
+    }
+
     fn original(&self, image: Image) -> Volume {
         let volume = (image.installation, image.volume);
         self.originals.get(&volume).copied().unwrap_or(volume)
@@ -38,9 +50,7 @@ impl Points {
 impl World {
     pub(super) fn follow_points(&mut self, commit: Commit<'_>) {
         let installation = self.ends[commit.end].installation;
-        // A forced generation may give a volume's id out again.
-        (self.checkers.points.originals)
-            .retain(|(of, id), _| *of != installation || commit.after.volumes.contains_key(id));
+        self.checkers.points.forget_reused_ids(installation, commit);
         let Some([before, after]) = commit.protections().filter(|_| !commit.is_forced()) else {
             return;
         };

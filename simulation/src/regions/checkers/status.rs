@@ -2,7 +2,6 @@
 //! both ends take writes.
 
 use super::Rule;
-use crate::regions::plan::Step;
 use crate::regions::world::{ENDS, Handle, PROTECTION, World};
 use isthmus_advice::far::view;
 use isthmus_api::{Protection, ProtectionRole};
@@ -77,13 +76,7 @@ impl World {
         Some(shown)
     }
 
-    /// The pairing must be the first one: a later one may have reached only one end.
     fn misses_a_route(&self, end: usize) -> bool {
-        let is_first_pairing = !self
-            .plan
-            .steps
-            .iter()
-            .any(|it| matches!(it.step, Step::Unpair { .. } | Step::Reinstall { .. }));
         let is_unreachable = self
             .catalog(end)
             .far
@@ -96,7 +89,9 @@ impl World {
                     || self.has_route((1 - end, to), (end, from))
             })
         };
-        is_first_pairing && is_unreachable && self.able_nodes(end).into_iter().any(has_route)
+        is_unreachable
+            && !self.may_need_pairing()
+            && self.able_nodes(end).into_iter().any(has_route)
     }
 
     fn serve_unnoticed(&self, shown: &[Option<Protection>; 2]) -> bool {
@@ -106,7 +101,16 @@ impl World {
         let mut pairs = east
             .iter()
             .flat_map(|one| west.iter().map(|other| ((0, *one), (1, *other))));
-        shown.iter().all(|it| it.as_ref().is_some_and(is_silent))
+        let hears_nothing = |end| {
+            self.catalog(end)
+                .far
+                .peers
+                .values()
+                .all(|it| it.unreachable.is_some())
+        };
+        let is_unpaired = self.may_need_pairing() && (0..2).all(hears_nothing);
+        !is_unpaired
+            && shown.iter().all(|it| it.as_ref().is_some_and(is_silent))
             && ids[0] == ids[1]
             && pairs.any(|(one, other)| self.has_route(one, other) || self.has_route(other, one))
     }

@@ -129,6 +129,13 @@ fn have_heard([east, west]: [&ProtectionRecord; 2]) -> bool {
 }
 
 impl World {
+    /// A fault may have interrupted a second pairing, taken one end back to before it, or destroyed a key.
+    pub fn may_need_pairing(&self) -> bool {
+        let mut steps = self.plan.steps.iter();
+        steps.any(|it| matches!(it.step, Step::Unpair { .. } | Step::Reinstall { .. }))
+            || (0..2).any(|end| self.lacks_peer_key(end))
+    }
+
     /// Both ends of the protection, if they have the same one.
     fn pair(&self) -> Option<[&ProtectionRecord; 2]> {
         Some([self.protection(0)?, self.protection(1)?]).filter(|[east, west]| east.id == west.id)
@@ -167,13 +174,10 @@ impl World {
 }
 
 impl Operator {
-    /// A fault may have interrupted the last pairing, or taken one end back to before it.
     pub(super) async fn renew_pairing(&self) {
-        let is_needed = self.world.with(|it| {
-            let mut steps = it.plan.steps.iter();
-            it.plan.setup.point_every_seconds.is_some()
-                && steps.any(|it| matches!(it.step, Step::Unpair { .. } | Step::Reinstall { .. }))
-        });
+        let is_needed = self
+            .world
+            .with(|it| it.plan.setup.point_every_seconds.is_some() && it.may_need_pairing());
         if is_needed.await {
             insist(|| self.pair()).await;
         }
