@@ -7,7 +7,7 @@ mod threads;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use isthmus_catalog::{Answer, Catalog, JobId, Request, RequestId};
+use isthmus_catalog::{Answer, Catalog, Command, JobId, Request, RequestId};
 use isthmus_config::Config;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ClientRequest, ImageRequest, ImageStatus, Outcome};
@@ -125,6 +125,10 @@ impl seams::Volumes for OwnVolumes {
         request: ClientRequest,
     ) -> BoxFuture<'_, Outcome> {
         self.0.submit_for_job(volume, worker, request)
+    }
+
+    async fn mark(&self, volume: VolumeId) -> Option<Command> {
+        self.0.mark(volume).await
     }
 
     async fn counts(&self) -> BTreeMap<VolumeId, Counts> {

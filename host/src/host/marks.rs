@@ -111,6 +111,16 @@ impl<D: Disk, R> Host<D, R> {
         }))
     }
 
+    /// The command that brings one volume's mark up to date now; none if it is.
+    #[must_use]
+    pub fn mark(&self, id: VolumeId) -> Option<Command> {
+        let record = self.catalog.volumes.get(&id)?;
+        Some(Command::Replica(ReplicaCommand::NoteMarks {
+            replica: self.me,
+            sightings: vec![(id, record.epoch, self.sighting(id, record)?)],
+        }))
+    }
+
     /// What kvdb does not know yet of the replica here.
     fn sighting(&self, id: VolumeId, record: &VolumeRecord) -> Option<Sighting> {
         let replica = self.replicas.get(&id);

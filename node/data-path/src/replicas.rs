@@ -34,7 +34,7 @@ use exports::NodeExports;
 use host_loop::HostLoop;
 use images::{Images, Readers};
 use inputs::{Input, Inputs};
-use isthmus_catalog::BootId;
+use isthmus_catalog::{BootId, Command};
 use isthmus_config::Config;
 use isthmus_disk::FileDisk;
 use isthmus_engine::{NodeId, Settings, SnapshotId, VolumeId};
@@ -336,6 +336,12 @@ impl DataPath for Replicas {
         let (answer, answered) = oneshot::channel();
         self.inputs.send(Input::Scrub(volume, answer));
         Box::pin(async move { answered.await.unwrap_or(ScrubStart::Unable) })
+    }
+
+    fn mark(&self, volume: VolumeId) -> BoxFuture<'_, Option<Command>> {
+        let (answer, answered) = oneshot::channel();
+        self.inputs.send(Input::Mark(volume, answer));
+        Box::pin(async move { answered.await.unwrap_or_default() })
     }
 
     fn images(&self, volumes: Vec<VolumeId>) -> BoxFuture<'_, Vec<(VolumeId, ImageStatus)>> {

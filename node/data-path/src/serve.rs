@@ -2,7 +2,7 @@
 
 use crate::pages::Span;
 use bytes::Bytes;
-use isthmus_catalog::{BootId, Catalog, JobId};
+use isthmus_catalog::{BootId, Catalog, Command, JobId};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{
     ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, ScrubStart, VolumeFigures,
@@ -109,6 +109,11 @@ pub trait DataPath: Send + Sync + 'static {
         _request: ImageRequest,
     ) -> BoxFuture<'_, Outcome> {
         Box::pin(async { Outcome::Failed(ClientError::NoReplica) })
+    }
+
+    /// The command that brings a volume's mark in kvdb up to date; none if it is.
+    fn mark(&self, _volume: VolumeId) -> BoxFuture<'_, Option<Command>> {
+        Box::pin(async { None })
     }
 
     /// Submits a request of a job's worker, which is named by the job and its fencing number. The request is queued before this returns.

@@ -314,11 +314,17 @@ pub enum Mutation {
     PruneReadPoints,
     /// A snapshot or backup of a far copy is dated by the time at which it was taken (I20).
     DateCopiesAsNew,
+    /// A worker goes on after an accepted loss has taken the snapshot from before its job.
+    AssumeTransferBase,
+    /// A worker records its progress before kvdb has a mark of its writes (I13).
+    SkipTransferMark,
+    /// A worker relies on unmarked writes that an earlier process of the primary has acknowledged (I13).
+    TrustEarlierPrimary,
 }
 
 impl Mutation {
     /// The mistakes that need the workers, which run only in `simulation regions`.
-    pub const REGIONS: [Mutation; 30] = [
+    pub const REGIONS: [Mutation; 33] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -349,6 +355,9 @@ impl Mutation {
         Mutation::CopyGrownVolumes,
         Mutation::PruneReadPoints,
         Mutation::DateCopiesAsNew,
+        Mutation::AssumeTransferBase,
+        Mutation::SkipTransferMark,
+        Mutation::TrustEarlierPrimary,
     ];
 
     /// All that one cluster shows.

@@ -128,6 +128,10 @@ impl Simulation {
         status.map(|it| it.images.held).unwrap_or_default()
     }
 
+    pub(crate) fn mark_at(&self, node: usize, volume: VolumeId) -> Option<Command> {
+        self.nodes[node].host.as_ref()?.mark(volume)
+    }
+
     pub(crate) fn ask_host(
         &mut self,
         node: usize,

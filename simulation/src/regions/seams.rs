@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use isthmus_advice::observation::Observations;
-use isthmus_catalog::{Answer, Catalog, JobId, Request, RequestId};
+use isthmus_catalog::{Answer, Catalog, Command, JobId, Request, RequestId};
 use isthmus_control::Detail;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome};
@@ -188,6 +188,13 @@ impl Volumes for Adapter {
             }
         }));
         (self.world).ask_host(place, volume, HostRequest::SubmitForJob(worker, request))
+    }
+
+    async fn mark(&self, volume: VolumeId) -> Option<Command> {
+        let (end, node) = self.place;
+        self.world
+            .with(move |it| it.ends[end].cluster.mark_at(node, volume))
+            .await
     }
 
     /// The applications are far too slow for a backup to yield to them.

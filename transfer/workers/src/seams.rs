@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use http::StatusCode;
 use isthmus_advice::observation::Observations;
-use isthmus_catalog::{Answer, Catalog, JobId, Request, RequestId};
+use isthmus_catalog::{Answer, Catalog, Command, JobId, Request, RequestId};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ClientRequest, ImageRequest, ImageStatus, Outcome};
 use isthmus_repository::Connector;
@@ -77,6 +77,9 @@ pub trait Volumes: Send + Sync {
         worker: (JobId, u64),
         request: ClientRequest,
     ) -> BoxFuture<'_, Outcome>;
+
+    /// The command that brings a volume's mark in kvdb up to date; none if it is.
+    async fn mark(&self, volume: VolumeId) -> Option<Command>;
 
     /// The counters of all of them.
     async fn counts(&self) -> BTreeMap<VolumeId, Counts>;

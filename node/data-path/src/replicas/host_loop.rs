@@ -292,6 +292,7 @@ impl HostLoop {
             Input::Images(volumes, answer) => {
                 drop(answer.send(report::images(&self.host, &volumes, now)))
             }
+            Input::Mark(volume, answer) => drop(answer.send(self.host.mark(volume))),
             Input::Scrub(volume, answer) => _ = answer.send(self.host.scrub_volume(now, volume)),
             Input::SessionUp { peer, session } => {
                 self.sessions.insert(peer, session);

@@ -5,7 +5,7 @@ use super::rivals::{Admission, Rivals};
 use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
-use isthmus_catalog::{Catalog, JobId};
+use isthmus_catalog::{Catalog, Command, JobId};
 use isthmus_engine::{Epoch, NodeId, SnapshotId, Time, VolumeId};
 use isthmus_host::writers::{Access, Applicant, Arrival};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, ScrubStart};
@@ -90,6 +90,8 @@ pub enum Input {
     },
     /// Which snapshots do the replicas of these volumes hold?
     Images(Vec<VolumeId>, oneshot::Sender<Vec<(VolumeId, ImageStatus)>>),
+    /// Asks for the command that brings a volume's mark up to date.
+    Mark(VolumeId, oneshot::Sender<Option<Command>>),
     /// Starts a pass of the scrub.
     Scrub(VolumeId, oneshot::Sender<ScrubStart>),
     /// What is known of these volumes?

@@ -4,7 +4,6 @@ use super::attempt::Attempt;
 use crate::transfers::reading::ImageReader;
 use crate::transfers::writing::VolumeWriter;
 use isthmus_catalog::{Catalog, IntakeSource, JobStage};
-use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
 use isthmus_repository::{Error, RestoreRequest, ranges_in_words};
 use std::sync::Arc;
@@ -38,10 +37,7 @@ pub async fn run(attempt: &Attempt) -> Result<String, Error> {
     for (&volume, part) in intake.volumes.iter().filter(|(_, it)| !it.is_done) {
         let present = match part.is_new || Mutation::RestoreAssumesEmpty.is_on() {
             true => None,
-            false => Some(
-                before(attempt, &catalog, volume)
-                    .ok_or_else(|| Error::Invalid("a volume was deleted meanwhile".to_owned()))?,
-            ),
+            false => Some(ImageReader::before_intake(own, &catalog, volume, part)?),
         };
         let request = RestoreRequest {
             backup_id: backup.clone(),
@@ -95,16 +91,4 @@ async fn until_saved(attempt: &Attempt) -> Result<Arc<Catalog>, Error> {
         catalog = std::cmp::max_by_key(catalog, Arc::clone(&applied), |it| it.revision);
     }
     Ok(catalog)
-}
-
-/// The volume's content before the restore.
-fn before(attempt: &Attempt, catalog: &Catalog, volume: VolumeId) -> Option<ImageReader> {
-    let id = catalog.volumes.get(&volume)?.restore?.before;
-    let bytes = catalog.snapshots.get(&id)?.members.get(&volume)?.cut?.bytes;
-    Some(ImageReader::new(
-        Arc::clone(&attempt.own),
-        volume,
-        id,
-        bytes,
-    ))
 }

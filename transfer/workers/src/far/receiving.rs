@@ -179,13 +179,8 @@ impl Worker {
         id: VolumeId,
         planned: IntakeVolume,
     ) -> Result<(), Error> {
-        let before = catalog.volumes.get(&id).and_then(|it| it.restore);
-        let before = ImageReader::of(
-            &self.own,
-            id,
-            before.ok_or_else(|| failed("a volume was deleted"))?.before,
-        )
-        .without_absent_replicas();
+        let before =
+            ImageReader::before_intake(&self.own, catalog, id, &planned)?.without_absent_replicas();
         let mut method = match planned.is_new {
             true => Method::Stream(None),
             false => self.choose_method((catalog, holdings), id, &before).await?,

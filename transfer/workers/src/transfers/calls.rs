@@ -2,10 +2,11 @@
 //!
 //! ```text
 //! request:  head length u32 LE | head as JSON | the data of the writes, in order
-//! answer:   status u8          | the data that was read, or an error's text
+//! answer:   status u8          | the data that was read, the token of the process that made the changes (none from 0.3), or an error's text
 //! ```
 //! Calls share the control connection with kvdb, so few of them are under way at once.
 
+use crate::commit::Patience;
 use crate::node::Node;
 use crate::seams::Service;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -13,7 +14,8 @@ use futures_util::future::join_all;
 use isthmus_catalog::JobId;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, Outcome};
-use isthmus_runtime::timeout;
+use isthmus_mutation::Mutation;
+use isthmus_runtime::{process, timeout};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -56,7 +58,7 @@ pub enum Change {
     },
     /// Zeroes a range, and frees its space.
     Zero { offset: u64, length: u64 },
-    /// Makes all acknowledged changes durable.
+    /// Makes all acknowledged changes durable, and marks them in kvdb, so that a rollback of the disk is detected (I13).
     Flush,
 }
 
@@ -69,7 +71,7 @@ pub enum Failure {
     Unable(String),
 }
 
-/// Asks a node, and returns the data that was read. The caller bounds the wait.
+/// Asks a node, and returns the data that was read, or for changes its process's token. The caller bounds the wait.
 ///
 /// # Errors
 /// The node can't do it, or does not answer. Changes may have been made all the same.
@@ -139,7 +141,17 @@ async fn run(own: &Node, asker: NodeId, question: &Question) -> Result<Bytes, Fa
                 own.volumes.submit_for_job(volume, worker, request)
             };
             let outcomes = join_all(changes.iter().map(submit)).await;
-            (outcomes.into_iter()).try_fold(Bytes::new(), |_, outcome| result(outcome))
+            (outcomes.into_iter()).try_fold(Bytes::new(), |_, outcome| result(outcome))?;
+            if matches!(changes[..], [.., Change::Flush])
+                && !Mutation::SkipTransferMark.is_on()
+                && let Some(mark) = own.volumes.mark(volume).await
+            {
+                let marked = own
+                    .commit(own.cause_of(worker.0), mark, Patience::Brief)
+                    .await;
+                marked.map_err(|it| Failure::Unable(it.to_string()))?;
+            }
+            Ok(Bytes::copy_from_slice(&process().token.to_le_bytes()))
         }
     }
 }

@@ -83,7 +83,8 @@ impl Import {
         if let Some(base) = &header.base {
             self.check_base(&catalog, volume, base).await?;
         }
-        let writer = VolumeWriter::new(Arc::clone(&self.own), self.worker.0, self.worker.1, volume);
+        let writer = VolumeWriter::new(Arc::clone(&self.own), self.worker.0, self.worker.1, volume)
+            .without_resumption();
         let mut receiver = match catalog
             .volumes
             .get(&volume)

@@ -5,8 +5,10 @@ use crate::images::{self, ImageAnswer, ImageQuestion};
 use crate::node::Node;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use isthmus_catalog::Catalog;
+use isthmus_advice::streams::image_bytes;
+use isthmus_catalog::{Catalog, IntakeVolume};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmus_mutation::Mutation;
 use isthmus_runtime::{Instant, spawn, timeout};
 use isthmus_transfer::{Change, Changes, Image, VolumeError};
 use parking_lot::Mutex;
@@ -48,8 +50,41 @@ impl ImageReader {
 
     /// The same for an image whose size this node's catalog has.
     pub fn of(own: &Arc<Node>, volume: VolumeId, snapshot: SnapshotId) -> ImageReader {
-        let bytes = isthmus_advice::streams::image_bytes(&own.kvdb.catalog(), snapshot, volume);
+        let bytes = image_bytes(&own.kvdb.catalog(), snapshot, volume);
         ImageReader::new(Arc::clone(own), volume, snapshot, bytes)
+    }
+
+    /// A volume's content before its running intake. The worker writes only the differences from that.
+    ///
+    /// # Errors
+    /// The volume was deleted, or may be older than that content since an accepted loss.
+    pub fn before_intake(
+        own: &Arc<Node>,
+        catalog: &Catalog,
+        id: VolumeId,
+        part: &IntakeVolume,
+    ) -> Result<ImageReader, VolumeError> {
+        let found = catalog
+            .volumes
+            .get(&id)
+            .and_then(|it| Some((it, it.restore?.before)));
+        let (volume, before) = found
+            .ok_or_else(|| VolumeError::Failed("a volume was deleted meanwhile".to_owned()))?;
+        let is_in_doubt = volume
+            .marks_of_set()
+            .any(|it| it.may_be_newer && it.restore.before == before);
+        if is_in_doubt && !part.is_new && !Mutation::AssumeTransferBase.is_on() {
+            return Err(VolumeError::Failed(format!(
+                "volume {} may have gone back to a copy from before this job",
+                volume.name
+            )));
+        }
+        Ok(ImageReader::new(
+            Arc::clone(own),
+            id,
+            before,
+            image_bytes(catalog, before, id),
+        ))
     }
 
     /// For data that can be fetched again: a block is bad once every in-sync replica says so, even if an absent one may have it.

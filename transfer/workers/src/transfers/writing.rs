@@ -2,6 +2,7 @@
 //!
 //! Changes go in batches, and a batch is sent again until a primary has acknowledged it. That is harmless, because a worker's changes do not
 //! overlap. Acknowledged changes are not kept: if the volume may have lost some, the catalog raises the job's fencing number.
+//! The catalog can't detect the rollback of changes since the last flush, so the writer fails if the primary's process ends before the next.
 
 use super::calls::{self, Change, Failure, Question};
 use crate::commit::Patience;
@@ -11,6 +12,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use isthmus_catalog::{Catalog, Command, IntakeStep, JobCommand, JobId, JobStage};
 use isthmus_engine::{NodeId, VolumeId};
+use isthmus_mutation::Mutation;
 use isthmus_runtime::{Instant, Task, sleep, spawn, timeout};
 use isthmus_transfer::{Target, VolumeError};
 use std::sync::Arc;
@@ -31,7 +33,10 @@ pub struct VolumeWriter {
     route: Route,
     batch: Vec<Change>,
     batch_bytes: u64,
-    under_way: FuturesUnordered<Task<Result<(), VolumeError>>>,
+    under_way: FuturesUnordered<Task<Result<Bytes, VolumeError>>>,
+    /// The token of the process that has acknowledged the changes since the last flush.
+    acknowledged_by: Option<Bytes>,
+    can_resume: bool,
     noted_at: Instant,
     failure: Option<VolumeError>,
 }
@@ -56,8 +61,19 @@ impl VolumeWriter {
             batch: Vec::new(),
             batch_bytes: 0,
             under_way: FuturesUnordered::new(),
+            acknowledged_by: None,
+            can_resume: !Mutation::TrustEarlierPrimary.is_on(),
             noted_at: Instant::now(),
             failure: None,
+        }
+    }
+
+    /// For a source that can't be read again: it goes on at a new primary, as a client does.
+    #[must_use]
+    pub fn without_resumption(self) -> VolumeWriter {
+        VolumeWriter {
+            can_resume: false,
+            ..self
         }
     }
 
@@ -100,9 +116,21 @@ impl VolumeWriter {
             && let Some(joined) = self.under_way.next().await
         {
             let stopped = |_| Err(VolumeError::Unavailable("this node is stopping".to_owned()));
-            self.failure = joined.unwrap_or_else(stopped).err();
+            self.failure = joined
+                .unwrap_or_else(stopped)
+                .and_then(|token| self.check_process(&token))
+                .err();
         }
         self.failure.clone().map_or(Ok(()), Err)
+    }
+
+    fn check_process(&mut self, token: &Bytes) -> Result<(), VolumeError> {
+        if self.can_resume && self.acknowledged_by.get_or_insert_with(|| token.clone()) != token {
+            return Err(VolumeError::Unavailable(
+                "a volume's primary has changed, so the last data is written again".to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     fn check_range(&self, offset: u64, length: u64) -> Result<(), VolumeError> {
@@ -170,12 +198,15 @@ impl Target for VolumeWriter {
         self.wait_until_at_most(0).await?;
         self.batch.push(Change::Flush);
         self.send_batch().await?;
-        self.wait_until_at_most(0).await
+        self.wait_until_at_most(0).await?;
+        self.acknowledged_by = None;
+        Ok(())
     }
 }
 
 impl Route {
-    async fn deliver(self, changes: Vec<Change>) -> Result<(), VolumeError> {
+    /// Returns the token of the process that has acknowledged them.
+    async fn deliver(self, changes: Vec<Change>) -> Result<Bytes, VolumeError> {
         let (volume, worker) = (self.volume, self.worker);
         let question = Question::Change {
             volume,
@@ -203,11 +234,11 @@ impl Route {
                         last.clone_from(why);
                         sleep(PAUSE).await;
                     }
-                    result.is_ok()
+                    result
                 };
                 tokio::select! {
                     biased;
-                    is_done = attempt => if is_done { return Ok(()) },
+                    result = attempt => if let Ok(token) = result { return Ok(token) },
                     // Once kvdb has stopped, this is ready at once.
                     () = rerouted => sleep(Duration::from_millis(1)).await,
                 }
