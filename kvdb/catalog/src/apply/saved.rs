@@ -54,6 +54,9 @@ impl Catalog {
 
     fn keep_data_of(&mut self, held: &Catalog, differences: &mut Differences) {
         self.level = self.level.max(held.level);
+        let intakes = self.jobs.running().filter_map(|(_, job)| job.intake());
+        let parts = intakes.flat_map(|it| &it.volumes);
+        let unfinished = Vec::from_iter(parts.filter(|it| it.1.is_new).map(|it| *it.0));
         // Jobs describe work on that data. Forcing the generation ends those that are running.
         self.jobs = held.jobs.clone();
         if !Mutation::WaitForSavedRun.is_on() {
@@ -77,7 +80,7 @@ impl Catalog {
             .iter()
             .filter(|(id, _)| !held.volumes.contains_key(*id))
         {
-            if held.was_deleted(*id) || !self.can_hold(saved) {
+            if held.was_deleted(*id) || unfinished.contains(id) || !self.can_hold(saved) {
                 // A node that was off may still hold it.
                 self.unheard.push((id.0, id.0 + 1));
                 let name = &saved.name;
@@ -85,6 +88,8 @@ impl Catalog {
             } else {
                 self.note_heard_of(*id);
                 self.insert_under_free_name(*id, saved.clone());
+                // It left its protection when it was deleted.
+                self.volumes.edit(*id, |it| it.is_standby = false);
             }
         }
         for (id, snapshot) in &held.snapshots {
@@ -150,7 +155,10 @@ impl Catalog {
                     ..settings.policy.clone()
                 };
                 // A name that is in use stays with the volume that clients reach by it.
-                if catalog.volumes.named(&saved.name).is_none() {
+                // A protection names its volumes itself.
+                if catalog.volumes.named(&saved.name).is_none()
+                    && catalog.protection_of(id).is_none()
+                {
                     volume.name = saved.name.clone();
                 }
                 if (&volume.name, &volume.policy, &volume.labels)

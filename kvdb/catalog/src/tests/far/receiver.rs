@@ -297,3 +297,36 @@ fn a_failed_cut_stays_a_problem_until_another_succeeds() {
     cluster.cut_demo();
     assert_eq!(cluster.catalog.transfer_problem(cluster.p()), None);
 }
+
+#[test]
+fn a_restore_of_kvdb_brings_back_neither_an_undone_copy_nor_its_renaming() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(offer(4, 2));
+    cluster.done(receive(4, "demo", new("demo")));
+    let saved = cluster.catalog.clone();
+    cluster.done(fail_over(None));
+    // As `isthmus_kvdb::remains` does for recent deletions.
+    cluster.catalog.unheard.push((2, 3));
+    cluster.restore_kvdb(&saved);
+    assert_eq!(Vec::from_iter(cluster.catalog.volumes.keys()), [&DEMO]);
+    assert_eq!(cluster.demo().name, "demo");
+}
+
+#[test]
+fn a_restore_of_kvdb_brings_an_erased_copy_back_as_an_ordinary_volume() {
+    let mut cluster = Cluster::receiver();
+    let saved = cluster.catalog.clone();
+    cluster.done(protection(ProtectionCommand::Delete { force: true }));
+    let (volume, idle) = (DEMO, Some(cluster.demo().epoch));
+    cluster.done(Command::Volume(VolumeCommand::Delete { volume, idle }));
+    cluster.catalog.unheard.push((1, 2));
+    cluster.restore_kvdb(&saved);
+    assert!(!cluster.demo().is_standby);
+    assert!(
+        cluster
+            .catalog
+            .snapshots
+            .values()
+            .all(|it| it.holds.is_empty())
+    );
+}
