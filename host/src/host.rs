@@ -45,6 +45,7 @@ use std::sync::Arc;
 
 pub use cache::CacheEvidence;
 pub use hang::DISK_HANGS_AFTER;
+pub use marks::OwnMark;
 pub use scrub::ScrubPace;
 
 const JOURNAL_TAG: u16 = 1;

@@ -26,7 +26,7 @@ pub mod writers;
 
 pub use event::Event;
 pub use figures::{EpochChange, Figures, Histogram, Served, VolumeFigures};
-pub use host::{CacheEvidence, DISK_HANGS_AFTER, Host, HostError, Identity, ScrubPace};
+pub use host::{CacheEvidence, DISK_HANGS_AFTER, Host, HostError, Identity, OwnMark, ScrubPace};
 pub use isthmus_volume::{HEADER_BYTES, HeaderPolicy};
 pub use output::{
     Changed, ClientError, ClientRequest, ImageRequest, Lane, Outcome, OutgoingFrame, Outputs, Run,

@@ -7,10 +7,10 @@ mod threads;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use isthmus_catalog::{Answer, Catalog, Command, JobId, Request, RequestId};
+use isthmus_catalog::{Answer, Catalog, JobId, Request, RequestId};
 use isthmus_config::Config;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
-use isthmus_host::{ClientRequest, ImageRequest, ImageStatus, Outcome};
+use isthmus_host::{ClientRequest, ImageRequest, ImageStatus, Outcome, OwnMark};
 use isthmus_kvdb::{Kvdb, KvdbError};
 use isthmusd_data_path::counters;
 use isthmusd_data_path::peers::{
@@ -127,7 +127,7 @@ impl seams::Volumes for OwnVolumes {
         self.0.submit_for_job(volume, worker, request)
     }
 
-    async fn mark(&self, volume: VolumeId) -> Option<Command> {
+    async fn mark(&self, volume: VolumeId) -> Option<OwnMark> {
         self.0.mark(volume).await
     }
 

@@ -3,8 +3,10 @@
 use super::Host;
 use crate::proposal::command_of;
 use crate::replica::Replica;
-use isthmus_catalog::{Catalog, Command, Holding, Level, ReplicaCommand, Sighting, VolumeRecord};
-use isthmus_engine::{Position, Proposal, Time, VolumeId};
+use isthmus_catalog::{
+    Catalog, Command, Committed, Holding, Level, ReplicaCommand, Sighting, VolumeRecord,
+};
+use isthmus_engine::{Epoch, Position, Proposal, ReplicaId, Time, VolumeId};
 use isthmus_journal::Disk;
 use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
@@ -23,6 +25,17 @@ pub(super) struct Marking {
     due: Time,
     /// The number of the volume to begin with, so that each has its turn where one command does not hold all.
     first: u64,
+}
+
+/// The mark that a replica would have kvdb note.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnMark {
+    /// The replica.
+    pub replica: ReplicaId,
+    /// kvdb ignores the mark if the volume has another epoch by then.
+    pub epoch: Epoch,
+    /// Its last committed record.
+    pub committed: Committed,
 }
 
 impl<D: Disk, R> Host<D, R> {
@@ -111,14 +124,16 @@ impl<D: Disk, R> Host<D, R> {
         }))
     }
 
-    /// The command that brings one volume's mark up to date now; none if it is.
+    /// How far the replica here has committed.
     #[must_use]
-    pub fn mark(&self, id: VolumeId) -> Option<Command> {
-        let record = self.catalog.volumes.get(&id)?;
-        Some(Command::Replica(ReplicaCommand::NoteMarks {
+    pub fn mark(&self, volume: VolumeId) -> Option<OwnMark> {
+        let replica = self.replicas.get(&volume);
+        let replica = replica.filter(|it| it.knows_what_it_holds() && it.engine().is_whole())?;
+        Some(OwnMark {
             replica: self.me,
-            sightings: vec![(id, record.epoch, self.sighting(id, record)?)],
-        }))
+            epoch: replica.engine().configuration().epoch,
+            committed: replica.committed(),
+        })
     }
 
     /// What kvdb does not know yet of the replica here.

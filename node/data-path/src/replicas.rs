@@ -34,13 +34,13 @@ use exports::NodeExports;
 use host_loop::HostLoop;
 use images::{Images, Readers};
 use inputs::{Input, Inputs};
-use isthmus_catalog::{BootId, Command};
+use isthmus_catalog::BootId;
 use isthmus_config::Config;
 use isthmus_disk::FileDisk;
 use isthmus_engine::{NodeId, Settings, SnapshotId, VolumeId};
 use isthmus_host::{
     DISK_HANGS_AFTER, HEADER_BYTES, HeaderPolicy, Host, Identity, ImageRequest, ImageStatus,
-    Outcome, ScrubPace, ScrubStart,
+    Outcome, OwnMark, ScrubPace, ScrubStart,
 };
 use isthmus_journal::Shape;
 use isthmus_kvdb::Detour;
@@ -338,7 +338,7 @@ impl DataPath for Replicas {
         Box::pin(async move { answered.await.unwrap_or(ScrubStart::Unable) })
     }
 
-    fn mark(&self, volume: VolumeId) -> BoxFuture<'_, Option<Command>> {
+    fn mark(&self, volume: VolumeId) -> BoxFuture<'_, Option<OwnMark>> {
         let (answer, answered) = oneshot::channel();
         self.inputs.send(Input::Mark(volume, answer));
         Box::pin(async move { answered.await.unwrap_or_default() })

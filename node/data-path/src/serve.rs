@@ -2,10 +2,11 @@
 
 use crate::pages::Span;
 use bytes::Bytes;
-use isthmus_catalog::{BootId, Catalog, Command, JobId};
+use isthmus_catalog::{BootId, Catalog, JobId};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{
-    ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, ScrubStart, VolumeFigures,
+    ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, OwnMark, ScrubStart,
+    VolumeFigures,
 };
 use isthmus_kvdb::Kvdb;
 use isthmus_nbd::Entrance;
@@ -111,8 +112,8 @@ pub trait DataPath: Send + Sync + 'static {
         Box::pin(async { Outcome::Failed(ClientError::NoReplica) })
     }
 
-    /// The command that brings a volume's mark in kvdb up to date; none if it is.
-    fn mark(&self, _volume: VolumeId) -> BoxFuture<'_, Option<Command>> {
+    /// How far this node's replica has committed.
+    fn mark(&self, _volume: VolumeId) -> BoxFuture<'_, Option<OwnMark>> {
         Box::pin(async { None })
     }
 

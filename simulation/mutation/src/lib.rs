@@ -320,11 +320,13 @@ pub enum Mutation {
     SkipTransferMark,
     /// A worker relies on unmarked writes that an earlier process of the primary has acknowledged (I13).
     TrustEarlierPrimary,
+    /// A worker does not check that kvdb has accepted the mark of its writes (I13).
+    AssumeTransferMark,
 }
 
 impl Mutation {
     /// The mistakes that need the workers, which run only in `simulation regions`.
-    pub const REGIONS: [Mutation; 33] = [
+    pub const REGIONS: [Mutation; 34] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -358,6 +360,7 @@ impl Mutation {
         Mutation::AssumeTransferBase,
         Mutation::SkipTransferMark,
         Mutation::TrustEarlierPrimary,
+        Mutation::AssumeTransferMark,
     ];
 
     /// All that one cluster shows.

@@ -9,7 +9,7 @@ use crate::clock::wall_ms;
 use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_catalog::{Answer, Catalog, Cause, Command, JobId, Request, RequestId};
 use isthmus_engine::{Incarnation, SnapshotId, VolumeId};
-use isthmus_host::{ClientRequest, ImageRequest, ImageStatus, Outcome};
+use isthmus_host::{ClientRequest, ImageRequest, ImageStatus, Outcome, OwnMark};
 use isthmus_kvdb::KvdbError;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -128,7 +128,7 @@ impl Simulation {
         status.map(|it| it.images.held).unwrap_or_default()
     }
 
-    pub(crate) fn mark_at(&self, node: usize, volume: VolumeId) -> Option<Command> {
+    pub(crate) fn mark_at(&self, node: usize, volume: VolumeId) -> Option<OwnMark> {
         self.nodes[node].host.as_ref()?.mark(volume)
     }
 

@@ -89,6 +89,7 @@ impl World {
             Step::CutOutgoing { for_us } => self.routes.0.push((Cut::Outgoing(end), until(for_us))),
             Step::StoreDown { for_us } => self.bucket.state().down_until = until(for_us),
             Step::StoreFlaky { for_us } => self.bucket.state().flaky_until = until(for_us),
+            Step::OutdateMarks { for_us } => self.outdates_marks_until[end] = until(for_us),
             Step::RepeatWrites { for_us } => self.repeats_writes_until[end] = until(for_us),
             Step::Damage { damage } => {
                 let path = self.bucket.state().harm(damage);
@@ -176,6 +177,7 @@ impl Operator {
             | Step::StoreDown { .. }
             | Step::StoreFlaky { .. }
             | Step::RepeatWrites { .. }
+            | Step::OutdateMarks { .. }
             | Step::Damage { .. } => {
                 world.with(move |it| it.strike(end, step)).await;
             }

@@ -115,6 +115,10 @@ pub enum Step {
     RepeatWrites {
         for_us: Micros,
     },
+    /// The workers' marks reach kvdb as if the volume's epoch had changed on the way.
+    OutdateMarks {
+        for_us: Micros,
+    },
     StoreDown {
         for_us: Micros,
     },

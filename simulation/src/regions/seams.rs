@@ -8,10 +8,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use isthmus_advice::observation::Observations;
-use isthmus_catalog::{Answer, Catalog, Command, JobId, Request, RequestId};
+use isthmus_catalog::{Answer, Catalog, JobId, Request, RequestId};
 use isthmus_control::Detail;
-use isthmus_engine::{NodeId, SnapshotId, VolumeId};
-use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome};
+use isthmus_engine::{Epoch, NodeId, SnapshotId, VolumeId};
+use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, OwnMark};
 use isthmus_kvdb::KvdbError;
 use isthmus_repository::Connector;
 use isthmus_runtime::{detach, sleep, timeout};
@@ -190,10 +190,16 @@ impl Volumes for Adapter {
         (self.world).ask_host(place, volume, HostRequest::SubmitForJob(worker, request))
     }
 
-    async fn mark(&self, volume: VolumeId) -> Option<Command> {
+    async fn mark(&self, volume: VolumeId) -> Option<OwnMark> {
         let (end, node) = self.place;
         self.world
-            .with(move |it| it.ends[end].cluster.mark_at(node, volume))
+            .with(move |world| {
+                let mut mark = world.ends[end].cluster.mark_at(node, volume)?;
+                if world.now < world.outdates_marks_until[end] {
+                    mark.epoch = Epoch::ZERO;
+                }
+                Some(mark)
+            })
             .await
     }
 

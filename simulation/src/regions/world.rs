@@ -41,6 +41,8 @@ pub struct World {
     pub handle: Handle,
     /// The true times until which each cluster's workers have their writes repeated.
     pub repeats_writes_until: [u64; 2],
+    /// See [`super::plan::Step::OutdateMarks`].
+    pub outdates_marks_until: [u64; 2],
     /// By cluster and job: wakes an operator at the worker's first write.
     pub awaited_writes: BTreeMap<(usize, JobId), oneshot::Sender<()>>,
     /// Held by the operator who pairs the clusters. Two at once would leave tokens that do not match.
@@ -123,6 +125,7 @@ impl World {
             checkers: Checkers::default(),
             handle: Handle::default(),
             repeats_writes_until: [0; 2],
+            outdates_marks_until: [0; 2],
             awaited_writes: BTreeMap::new(),
             pairing: Arc::default(),
             is_over: false,

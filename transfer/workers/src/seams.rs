@@ -7,9 +7,9 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use http::StatusCode;
 use isthmus_advice::observation::Observations;
-use isthmus_catalog::{Answer, Catalog, Command, JobId, Request, RequestId};
+use isthmus_catalog::{Answer, Catalog, JobId, Request, RequestId};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
-use isthmus_host::{ClientRequest, ImageRequest, ImageStatus, Outcome};
+use isthmus_host::{ClientRequest, ImageRequest, ImageStatus, Outcome, OwnMark};
 use isthmus_repository::Connector;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -78,8 +78,8 @@ pub trait Volumes: Send + Sync {
         request: ClientRequest,
     ) -> BoxFuture<'_, Outcome>;
 
-    /// The command that brings a volume's mark in kvdb up to date; none if it is.
-    async fn mark(&self, volume: VolumeId) -> Option<Command>;
+    /// How far this node's replica has committed.
+    async fn mark(&self, volume: VolumeId) -> Option<OwnMark>;
 
     /// The counters of all of them.
     async fn counts(&self) -> BTreeMap<VolumeId, Counts>;

@@ -5,10 +5,12 @@ use super::rivals::{Admission, Rivals};
 use crate::pages::Span;
 use crate::serve::{DataPathState, FiguresPage};
 use bytes::Bytes;
-use isthmus_catalog::{Catalog, Command, JobId};
+use isthmus_catalog::{Catalog, JobId};
 use isthmus_engine::{Epoch, NodeId, SnapshotId, Time, VolumeId};
 use isthmus_host::writers::{Access, Applicant, Arrival};
-use isthmus_host::{ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, ScrubStart};
+use isthmus_host::{
+    ClientError, ClientRequest, ImageRequest, ImageStatus, Outcome, OwnMark, ScrubStart,
+};
 use isthmus_nbd::throttle::Throttle;
 use isthmus_nbd::{BoxFuture, Connection, Errno, Extent, Reply};
 use isthmus_transport::forwarding::Intent;
@@ -90,8 +92,8 @@ pub enum Input {
     },
     /// Which snapshots do the replicas of these volumes hold?
     Images(Vec<VolumeId>, oneshot::Sender<Vec<(VolumeId, ImageStatus)>>),
-    /// Asks for the command that brings a volume's mark up to date.
-    Mark(VolumeId, oneshot::Sender<Option<Command>>),
+    /// Asks how far a replica has committed.
+    Mark(VolumeId, oneshot::Sender<Option<OwnMark>>),
     /// Starts a pass of the scrub.
     Scrub(VolumeId, oneshot::Sender<ScrubStart>),
     /// What is known of these volumes?

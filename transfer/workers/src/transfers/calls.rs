@@ -6,12 +6,12 @@
 //! ```
 //! Calls share the control connection with kvdb, so few of them are under way at once.
 
-use crate::commit::Patience;
+use crate::commit::{KVDB_WITHIN, Patience};
 use crate::node::Node;
 use crate::seams::Service;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::join_all;
-use isthmus_catalog::JobId;
+use isthmus_catalog::{Catalog, Command, JobId, ReplicaCommand, Sighting};
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_host::{ClientError, ClientRequest, ImageRequest, Outcome};
 use isthmus_mutation::Mutation;
@@ -142,18 +142,38 @@ async fn run(own: &Node, asker: NodeId, question: &Question) -> Result<Bytes, Fa
             };
             let outcomes = join_all(changes.iter().map(submit)).await;
             (outcomes.into_iter()).try_fold(Bytes::new(), |_, outcome| result(outcome))?;
-            if matches!(changes[..], [.., Change::Flush])
-                && !Mutation::SkipTransferMark.is_on()
-                && let Some(mark) = own.volumes.mark(volume).await
-            {
-                let marked = own
-                    .commit(own.cause_of(worker.0), mark, Patience::Brief)
-                    .await;
-                marked.map_err(|it| Failure::Unable(it.to_string()))?;
+            if matches!(changes[..], [.., Change::Flush]) && !Mutation::SkipTransferMark.is_on() {
+                note_mark(own, volume, worker.0)
+                    .await
+                    .map_err(Failure::Unable)?;
             }
             Ok(Bytes::copy_from_slice(&process().token.to_le_bytes()))
         }
     }
+}
+
+/// Succeeds once the catalog's mark covers all that this node's replica has committed.
+async fn note_mark(own: &Node, volume: VolumeId, job: JobId) -> Result<(), String> {
+    let moved = "the volume's replicas have changed";
+    let mark = own.volumes.mark(volume).await.ok_or(moved)?;
+    let is_noted = |catalog: &Catalog| {
+        (catalog.mark(volume)).is_some_and(|it| it.committed.last.seq >= mark.committed.last.seq)
+    };
+    if is_noted(&own.kvdb.catalog()) {
+        return Ok(());
+    }
+    let command = Command::Replica(ReplicaCommand::NoteMarks {
+        replica: mark.replica,
+        sightings: vec![(volume, mark.epoch, Sighting::Committed(mark.committed))],
+    });
+    let committed = own
+        .commit(own.cause_of(job), command, Patience::Brief)
+        .await;
+    committed.map_err(|it| it.to_string())?;
+    let is_done = Mutation::AssumeTransferMark.is_on()
+        || is_noted(&own.kvdb.catalog())
+        || is_noted(&*own.kvdb.confirm(KVDB_WITHIN).await?);
+    is_done.then_some(()).ok_or_else(|| moved.to_owned())
 }
 
 fn result(outcome: Outcome) -> Result<Bytes, Failure> {
