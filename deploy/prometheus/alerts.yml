@@ -244,7 +244,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The newest backup of volume {{ $labels.volume }} is more than two days old"
+          summary: "The newest backup of volume {{ $labels.volume }} is missing, or more than two days old"
           description: "Losing the cluster now would lose everything written since that backup."
           runbook: docs/operate/alerts.md#isthmusbackupold
       - alert: IsthmusBackupFailed
@@ -260,7 +260,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Repository {{ $labels.repository }} is damaged"
-          description: "Its last check found files that are missing or wrong. Some backups may not restore completely."
+          description: "A job found files that are missing or wrong. Some backups may not restore completely."
           runbook: docs/operate/alerts.md#isthmusrepositorydamaged
       - alert: IsthmusRepositoryUnchecked
         expr: min by (repository) (isthmus_repository_unchecked_seconds) > 35 * 24 * 3600

@@ -147,7 +147,7 @@ series! {
     SCHEDULE_FAILING = Gauge "isthmus_schedule_failing" ["node", "schedule"], "1 if the schedule's last run failed, unless suspended.";
     SCHEDULE_RUNS = Counter "isthmus_schedule_runs_total" ["node", "schedule", "result"], "Runs since the schedule's creation: succeeded, failed or missed. Cluster-wide.";
 
-    BACKUP_AGE = Gauge "isthmus_backup_age_seconds" ["node", "volume", "repository"], "Age of the volume's newest backup there. Limited to the `metrics.volumes` oldest. Cluster-wide.";
+    BACKUP_AGE = Gauge "isthmus_backup_age_seconds" ["node", "volume", "repository"], "Age of the volume's newest backup there; since 1970 if one is due and there is none. Limited to the `metrics.volumes` oldest. Cluster-wide.";
     BACKUPS_FAILED = Gauge "isthmus_backup_failed_volumes" ["node", "repository"], "Volumes whose last manual backup failed.";
     REPOSITORY_UNCHECKED = Gauge "isthmus_repository_unchecked_seconds" ["node", "repository"], "Time since the repository was last checked, or else added.";
     REPOSITORY_DAMAGED = Gauge "isthmus_repository_damaged" ["node", "repository"], "1 if the last check found damage.";

@@ -4,7 +4,7 @@
 //! Each cluster is a [`crate::Simulation`] with the faults and commands of a drawn scenario, but without that scenario's volumes and clients.
 //! The operator, the applications and the checkers are tasks. Like the workers, they reach the clusters through `world::Handle`.
 //!
-//! A broken rule of this module does not end a run, so a known fault does not hide others.
+//! A broken rule of this module does not end a run, so one fault does not hide others.
 //!
 //! Replaced: HTTP, TLS, the S3 protocol, and the admin API's handlers, whose planners the operator calls. Not drawn: clusters below
 //! level 3, diskless nodes, clients' files in backups, and imports that seed a far copy.

@@ -44,6 +44,7 @@ const ARROWS: [(&str, &[&str]); 34] = [
         &[
             "isthmus-transfer",
             "isthmus-repository-key",
+            "isthmus-mutation",
             "isthmus-runtime",
         ],
     ),

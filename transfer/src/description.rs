@@ -31,4 +31,10 @@ pub struct VolumeDescription {
     /// Its settings under their names in the admin API, such as `durability`. Domains are given by name.
     #[serde(default)]
     pub policy: BTreeMap<String, String>,
+    /// Names it in every cluster. Only in backups, from version 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+    /// The identity of the volume whose backup it was restored from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_from: Option<String>,
 }

@@ -55,10 +55,22 @@ pub struct RepositorySettings {
     /// The S3 storage class of new objects, e.g. STANDARD_IA; '' for the default
     #[arg(long, value_name = "CLASS")]
     pub storage_class: Option<String>,
+    /// Address the bucket as BUCKET.HOST, for a server that refuses HOST/BUCKET
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub virtual_hosted: Option<bool>,
+    /// Back up to a store that lacks conditional writes; two clusters may then write one backup set unnoticed
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub unconditional_writes: Option<bool>,
+    /// Check the repository this often, e.g. 1d; by default 7d, and never turns that off
+    #[arg(long, value_name = "TIME", value_parser = check_interval)]
+    pub check_every: Option<u64>,
+    /// The share of the data that each of these checks reads; by default 1%
+    #[arg(long, value_name = "PERCENT", value_parser = per_mille)]
+    pub check_read_data: Option<u16>,
     /// A file with the password that the backups are encrypted with
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Limit each backup and check to this rate, e.g. 50MiB/s; none for no limit
+    /// Limit each backup, check and prune to this rate, e.g. 50MiB/s; none for no limit
     #[arg(long, value_name = "RATE", value_parser = rate)]
     pub limit: Option<u64>,
     /// Reason to record in the audit trail
@@ -161,7 +173,7 @@ pub enum Check {
 /// What to prune.
 #[derive(Debug, Subcommand)]
 pub enum Prune {
-    /// A repository: delete the pack files that no backup uses; `restic prune` also repacks those that are partly used
+    /// A repository: free the space of the data that no backup uses
     #[command(
         alias = "repo",
         after_help = "Example:\n  domain-ctl prune repository offsite"
@@ -221,6 +233,15 @@ pub struct FromBackup {
         conflicts_with = "in_place"
     )]
     pub skip_existing: bool,
+    /// With --all: take each volume's newest backup, even if that separates volumes that were backed up together
+    #[arg(long, group = "of_backup", requires = "all")]
+    pub split_groups: bool,
+    /// Use only the backups of this cluster
+    #[arg(long, value_name = "NAME|ID", group = "of_backup")]
+    pub cluster: Option<String>,
+    /// Only show each volume's backup, with its cluster and time
+    #[arg(long, group = "of_backup")]
+    pub dry_run: bool,
     /// Use only backups up to this time, e.g. 2027-01-31T18:00:00+01:00, '2027-01-31 17:00' (UTC) or 6h (ago)
     #[arg(long, value_name = "TIME", value_parser = time_ms, group = "of_backup")]
     pub as_of: Option<u64>,
@@ -248,6 +269,14 @@ pub(super) fn rate(text: &str) -> Result<u64, String> {
     match size::parse(text.strip_suffix("/s").unwrap_or(text))? {
         rate @ RATE_MIN.. => Ok(rate),
         _ => Err("use at least 128KiB/s, or none".to_owned()),
+    }
+}
+
+/// In seconds; zero for never.
+fn check_interval(text: &str) -> Result<u64, String> {
+    match text {
+        "never" | "none" | "0" => Ok(0),
+        _ => Ok(duration(text)?.as_secs().max(1)),
     }
 }
 

@@ -53,6 +53,9 @@ pub struct CreateSchedule {
     /// Limit the space of its snapshots, e.g. 50GiB: the oldest are deleted, even if a --keep flag selects them
     #[arg(long, value_name = "SIZE", value_parser = isthmus_api::size::parse)]
     pub max_space: Option<u64>,
+    /// Read each backup at most at this rate, e.g. 50MiB/s; by default, the repository's limit. With none, they also do not yield to clients
+    #[arg(long, value_name = "RATE", value_parser = super::backups::rate, requires = "repository")]
+    pub limit: Option<u64>,
     /// If the schedule exists, replace all its settings; the new --keep flags apply to its older snapshots, too
     #[arg(long)]
     pub replace: bool,

@@ -33,7 +33,7 @@ const BACKUPS: Kind<Backup> = Kind {
             it.repository.clone(),
             it.cluster.clone(),
             it.set.clone().unwrap_or_else(|| "-".to_owned()),
-            some_of(&Vec::from_iter(it.volumes.iter().map(|it| it.name.clone()))),
+            some_of(&Vec::from_iter(it.volumes.iter().map(|it| it.name.clone()))) + flaw(it),
             size::format(
                 it.volumes
                     .iter()
@@ -112,6 +112,7 @@ pub fn get(
     let list = client.call(&endpoints::list_backups(&BackupsQuery {
         repository,
         volume,
+        brief: output::is_for_people(),
     }))?;
     let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
     output::print(&list, |list| {
@@ -168,6 +169,14 @@ pub fn delete(client: &Client, wanted: &DeleteBackup) -> Result<(), Failure> {
     })
 }
 
+fn flaw(backup: &Backup) -> &'static str {
+    match (backup.damaged, backup.left_out.is_empty()) {
+        (true, _) => " (damaged)",
+        (false, false) => " (partial)",
+        (false, true) => "",
+    }
+}
+
 fn description(backup: &Backup) -> String {
     let schedules = Vec::from_iter(backup.schedules.iter().map(|it| it.name.clone()));
     let lines = [
@@ -188,6 +197,16 @@ fn description(backup: &Backup) -> String {
         (
             "Files",
             backup.files.map(|it| it.to_string()).unwrap_or_default(),
+        ),
+        ("Left out", backup.left_out.join(", ")),
+        (
+            "Damaged",
+            if backup.damaged {
+                "yes, at the last check"
+            } else {
+                ""
+            }
+            .to_owned(),
         ),
         ("Read", size::format(backup.read_bytes)),
         (

@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::{output, timestamp};
 use isthmus_api::{
     ApiError, ChangeRepository, CheckRepository, CreateRepository, PruneRepository, ReasonQuery,
-    Repository, RepositoryAccess, TakeOverSet, endpoints, size,
+    Repository, RepositoryAccess, RepositoryOpened, TakeOverSet, endpoints, size,
 };
 
 const REPOSITORIES: Kind<Repository> = Kind {
@@ -49,6 +49,10 @@ const REPOSITORIES: Kind<Repository> = Kind {
     wide: &[
         ("REGION", |it, _| it.region.clone().unwrap_or_default()),
         ("ID", |it, _| format!("{:.8}", it.id)),
+        ("CHECK-EVERY", |it, _| match it.check_every_seconds {
+            0 => "never".to_owned(),
+            seconds => timestamp::age(seconds.saturating_mul(1000), 0),
+        }),
         ("DAMAGE", |it, _| it.damage.clone().unwrap_or_default()),
     ],
     labels: None,
@@ -75,6 +79,7 @@ pub fn create(client: &Client, wanted: backups::CreateRepository) -> Result<(), 
         access,
         reason,
     }))?;
+    warn_if_restore_only(&made);
     output::print(&made, |made| {
         let Repository { name, url, .. } = &made.repository;
         let more = match made.initialized {
@@ -102,6 +107,7 @@ pub fn change(client: &Client, name: &str, settings: RepositorySettings) -> Resu
         name,
         &ChangeRepository { access, reason },
     ))?;
+    warn_if_restore_only(&changed);
     output::print(&changed, |_| {
         format!("Repository {name} changed successfully\n")
     })
@@ -183,6 +189,14 @@ pub fn take_over(client: &Client, what: TakeOver) -> Result<(), Failure> {
     })
 }
 
+fn warn_if_restore_only(opened: &RepositoryOpened) {
+    if let Some(why) = &opened.restore_only {
+        output::complain(&format!(
+            "warning: backups to this repository will fail: {why}"
+        ));
+    }
+}
+
 /// The settings with the files' contents, and the reason.
 fn access(given: RepositorySettings) -> Result<(RepositoryAccess, String), Failure> {
     let file = given
@@ -207,6 +221,10 @@ fn access(given: RepositorySettings) -> Result<(RepositoryAccess, String), Failu
         kms_key_id: given.kms_key_id,
         storage_class: given.storage_class,
         bytes_per_second_max: given.limit,
+        virtual_hosted: given.virtual_hosted,
+        unconditional_writes: given.unconditional_writes,
+        check_every_seconds: given.check_every,
+        check_read_per_mille: given.check_read_data,
     };
     Ok((access, given.reason))
 }

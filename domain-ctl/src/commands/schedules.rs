@@ -112,6 +112,7 @@ pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), 
             monthly: wanted.keep_monthly.unwrap_or(0),
         },
         space_bytes_max: wanted.max_space,
+        bytes_per_second_max: wanted.limit,
     };
     let (request, verb) = if wanted.replace {
         let body = ReplaceSchedule { plan, reason };
@@ -235,11 +236,16 @@ fn keep(plan: &SchedulePlan) -> String {
         (keep.monthly, "monthly"),
     ];
     let rules = rules.iter().filter(|(count, _)| *count > 0);
+    let rate = plan.bytes_per_second_max.map(|rate| match rate {
+        0 => "at full speed".to_owned(),
+        rate => format!("at up to {}/s", size::format(rate)),
+    });
     let budget = (plan.space_bytes_max).map(|bytes| format!("within {}", size::format(bytes)));
     Vec::from_iter(
         rules
             .map(|(count, kind)| format!("{count} {kind}"))
-            .chain(budget),
+            .chain(budget)
+            .chain(rate),
     )
     .join(", ")
 }

@@ -258,9 +258,10 @@ fn backups(status: &Status) -> String {
     let ages = status.backups.iter().take(LINES_MAX);
     let ages = ages.map(|it| {
         format!(
-            "{} {} ago",
+            "{} {} ago{}",
             it.volume,
-            timestamp::age(status.observed.at_ms, it.time_ms)
+            timestamp::age(status.observed.at_ms, it.time_ms),
+            if it.in_doubt { " (in doubt)" } else { "" }
         )
     });
     let more = if status.backups.len() > LINES_MAX {

@@ -317,9 +317,10 @@ fn text(volume: &Volume, now_ms: u64) -> String {
     lines.extend(snapshots::volume_lines(volume, now_ms));
     if let Some(it) = &volume.newest_backup {
         let age = timestamp::age(now_ms, it.time_ms);
+        let doubt = if it.in_doubt { " (in doubt)" } else { "" };
         lines.push((
             "Newest backup",
-            format!("{:.8} in {}, {age} old", it.id, it.repository),
+            format!("{:.8} in {}, {age} old{doubt}", it.id, it.repository),
         ));
     }
     lines.extend(volume.protection.clone().map(|name| ("Protection", name)));

@@ -447,7 +447,7 @@ fn a_volume_is_described_with_its_replicas_and_the_next_step() {
 fn wide_backups_have_more_columns_and_their_labels_last() {
     let answers: serde_json::Value =
         serde_json::from_str(include_str!("../transcripts/answers.json")).unwrap();
-    let request = "GET /v1/backups?volume=db";
+    let request = "GET /v1/backups?volume=db&brief=true";
     let api = stand_in(&[(request, 200, answers[request]["body"].clone())]);
     // No transcript: the ages of backups come from this machine's clock.
     let line = "get backups --volume db -o wide --show-labels";

@@ -80,6 +80,7 @@ pub fn redacted<'a>(text: &str, secrets: impl IntoIterator<Item = &'a String>) -
 /// A repository's backups, oldest first.
 pub async fn backups(storage: &Storage, name: &str) -> Result<Vec<Backup>, Error> {
     let query = BackupsQuery {
+        brief: false,
         repository: Some(name.to_owned()),
         volume: None,
     };

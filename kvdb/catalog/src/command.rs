@@ -22,7 +22,7 @@ pub use job::{IntakeStep, JobCommand, MoveStep};
 pub use node::{NodeCommand, Start};
 pub use owned::OwnedCommand;
 pub use replica::{ReplicaCommand, Sighting};
-pub use repository::{RepositoryCommand, TaskResult};
+pub use repository::{RepositoryCommand, TaskFindings, TaskResult};
 pub use schedule::{DueRun, ScheduleCommand};
 pub use snapshot::SnapshotCommand;
 pub use upkeep::UpkeepCommand;

@@ -20,6 +20,7 @@ mod protection;
 mod protection_details;
 mod replica;
 mod repository;
+mod repository_health;
 mod restore;
 mod schedule;
 mod snapshot;
@@ -67,6 +68,7 @@ pub use repository::{
     BackupPoint, BackupTask, ClientFiles, RepositoryCheck, RepositoryJob, RepositoryRecord,
     RepositorySettings, RepositoryTask, SealedSecret, VolumeBackups,
 };
+pub use repository_health::{CheckPlan, Incident, RepositoryHealth};
 pub use restore::{HalfRestore, Restore, RestoreCourse, RestoreEnd};
 pub use schedule::{
     Keep, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord, Subjects,

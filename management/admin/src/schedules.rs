@@ -98,6 +98,7 @@ async fn set(api: &Api, call: &Call, wanted: CreateSchedule, replaces: bool) -> 
         return Err(HttpError::conflict(error));
     }
     let space_bytes_max = wanted.plan.space_bytes_max;
+    let bytes_per_second_max = wanted.plan.bytes_per_second_max;
     // The search for a day that never comes goes through thousands of years.
     let (known, at_ms) = (Arc::clone(&catalog), cause.at_ms);
     let checked = spawn_blocking(move || plan::checked(wanted.plan, &known, at_ms)).await;
@@ -114,6 +115,7 @@ async fn set(api: &Api, call: &Call, wanted: CreateSchedule, replaces: bool) -> 
         plan,
         replaces,
         space_bytes_max,
+        bytes_per_second_max,
     });
     propose(api, id, cause, command).await?;
     shown(api, &wanted.name).await

@@ -40,6 +40,8 @@ pub fn describe(catalog: &Catalog, id: VolumeId, bytes: u64) -> Option<VolumeDes
             .map(|it| ("disk_selector", it)),
     );
     Some(VolumeDescription {
+        identity: None,
+        restored_from: None,
         name: volume.name.clone(),
         id: id.0,
         bytes,

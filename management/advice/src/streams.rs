@@ -5,10 +5,11 @@ use crate::rejection::Rejection;
 use crate::snapshots::names;
 use isthmus_api::{ApiError, ExportSnapshot};
 use isthmus_catalog::{
-    Catalog, Destination, DomainRole, ExportJob, IntakePlan, IntakeSource, PlannedVolume,
+    Catalog, Destination, DomainRole, ExportJob, IntakePlan, IntakeSource, Level, PlannedVolume,
     Provenance,
 };
 use isthmus_engine::{BLOCK_BYTES, NodeId, SnapshotId, VolumeId};
+use isthmus_mutation::Mutation;
 use isthmus_transfer::SnapshotIdentity;
 use isthmus_transfer::stream::{Header, Point};
 
@@ -153,7 +154,26 @@ pub fn import(
 pub fn copy_of(catalog: &Catalog, volume: VolumeId, point: &Point) -> Option<SnapshotId> {
     let wanted = provenance(point);
     let ready = (catalog.snapshots.of(volume)).filter(|(_, it)| it.is_ready() && !it.is_deleted);
-    (ready.map(|(id, _)| id)).rfind(|id| catalog.provenance(*id, volume).is_same_image(&wanted))
+    let is_as_old = |id| {
+        taken_ms(catalog, id, volume)
+            .zip(point.taken_ms)
+            .is_none_or(|(ours, theirs)| ours == theirs)
+            || Mutation::MatchBasesByNumber.is_on()
+    };
+    (ready.map(|(id, _)| id))
+        .rfind(|id| catalog.provenance(*id, volume).is_same_image(&wanted) && is_as_old(*id))
+}
+
+/// See [`Point::taken_ms`]. Below level 4 it is left out, so that all nodes send the same header.
+fn taken_ms(catalog: &Catalog, snapshot: SnapshotId, volume: VolumeId) -> Option<u64> {
+    let record = catalog
+        .snapshots
+        .get(&snapshot)
+        .filter(|_| catalog.level >= Level::FOURTH)?;
+    match record.provenances.contains_key(&volume) {
+        true => record.original_ms,
+        false => Some(record.created_ms),
+    }
 }
 
 /// The size of the volume in the snapshot; 0 if it is not cut.
@@ -183,6 +203,7 @@ pub(crate) fn point(catalog: &Catalog, snapshot: SnapshotId, volume: VolumeId) -
     } = catalog.provenance(snapshot, volume);
     Point {
         name: catalog.snapshot_name(snapshot),
+        taken_ms: taken_ms(catalog, snapshot, volume),
         identity: SnapshotIdentity {
             cluster_id,
             lineage,

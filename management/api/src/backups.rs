@@ -3,6 +3,7 @@
 use crate::schedules::SchedulePlan;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// One point in time of one or more volumes, in a repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +34,19 @@ pub struct Backup {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub snapshot: String,
     /// Its volumes.
-    pub volumes: Vec<BackupVolume>,
+    pub volumes: Vec<Arc<BackupVolume>>,
+    /// The volumes of its group that could not be read. If there are any, the backup is partial.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
+    /// Whether the last check found that some of its data can't be restored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub damaged: bool,
+    /// Its IDs before keep rules removed volumes from it. They still name it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_ids: Vec<String>,
+    /// The numbers of all volumes that its cluster had, as inclusive ranges; empty if unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cluster_volumes: Vec<[u64; 2]>,
     /// The volume data that was read for it.
     pub read_bytes: u64,
     /// The bytes that it added to the repository.
@@ -59,6 +72,15 @@ pub struct BackupVolume {
     pub labels: BTreeMap<String, String>,
     /// Its settings, such as `durability`.
     pub policy: BTreeMap<String, String>,
+    /// Its number in the cluster that wrote the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u64>,
+    /// Names it in every cluster; a far copy has its original's. Backups of version 0.3 have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+    /// The identity of the volume whose backup it was restored from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_from: Option<String>,
 }
 
 /// A schedule in a backup.
@@ -97,6 +119,9 @@ pub struct BackupsQuery {
     /// Only those that have a volume of this name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<String>,
+    /// Give only the names and sizes of the volumes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brief: bool,
 }
 
 /// Where a backup is.
@@ -126,6 +151,9 @@ pub struct NewestBackup {
     pub id: String,
     /// The time whose content it holds, in ms since 1970.
     pub time_ms: u64,
+    /// Whether a job has met damage in the repository that no check has examined yet, or the last check could not run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_doubt: bool,
 }
 
 /// Backs up volumes at one point in time.
@@ -170,29 +198,28 @@ pub struct BackupChoice {
     pub as_of_ms: Option<u64>,
     /// Skip this many of the newest that count.
     pub previous: u32,
-}
-
-impl BackupChoice {
-    /// The chosen one among the backups that have all these volumes. `backups` are oldest first. `id` is not looked at.
-    #[must_use]
-    pub fn by_time<'a>(&self, backups: &'a [Backup], volumes: &[&str]) -> Option<&'a Backup> {
-        let is_eligible = |it: &&Backup| {
-            self.as_of_ms.is_none_or(|ms| it.time_ms <= ms)
-                && volumes.iter().all(|name| it.volume(name).is_some())
-        };
-        backups
-            .iter()
-            .rev()
-            .filter(is_eligible)
-            .nth(self.previous as usize)
-    }
+    /// Only backups of this cluster count: its name or its ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
 }
 
 impl Backup {
     /// Its volume of this name.
     #[must_use]
     pub fn volume(&self, name: &str) -> Option<&BackupVolume> {
-        self.volumes.iter().find(|it| it.name == name)
+        self.volumes
+            .iter()
+            .find(|it| it.name == name)
+            .map(Arc::as_ref)
+    }
+
+    /// Whether its ID, or a former one, begins like this.
+    #[must_use]
+    pub fn has_id(&self, prefix: &str) -> bool {
+        self.former_ids
+            .iter()
+            .chain([&self.id])
+            .any(|it| it.starts_with(prefix))
     }
 }
 
@@ -245,10 +272,58 @@ pub struct BackupRestoreBegun {
     pub backup: String,
     /// The time whose content that holds, in ms since 1970.
     pub time_ms: u64,
+    /// The name of the cluster that wrote it.
+    #[serde(default)]
+    pub cluster: String,
     /// The names of the volumes that are written.
     pub volumes: Vec<String>,
     /// The snapshot that keeps the previous content of volumes that existed.
     pub before: Option<String>,
     /// Remarks for people, such as the settings in the backup that this cluster can't apply.
     pub notes: Vec<String>,
+}
+
+/// Asks which backups a restore would use. Nothing is changed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct PlanRestore {
+    /// The restore. Without `volumes`, it covers every volume in the repository.
+    pub restore: RestoreBackup,
+    /// For every volume: leave out those that exist.
+    pub skip_existing: bool,
+    /// For every volume: take each one's newest backup, even if that separates volumes that were backed up together.
+    pub split_groups: bool,
+}
+
+/// The restores to begin, each by its backup's ID.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RestorePlan {
+    /// One for each backup.
+    pub restores: Vec<PlannedRestore>,
+    /// For every volume: the IDs of the backups whose schedules are to be created, newest first.
+    pub schedules_from: Vec<String>,
+    /// The number of the repository's snapshots that can't be read, and may be newer backups.
+    pub unreadable: u64,
+    /// Remarks for people.
+    pub notes: Vec<String>,
+}
+
+/// The volumes that return from one backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PlannedRestore {
+    /// The backup's ID.
+    pub backup: String,
+    /// The time whose content it holds, in ms since 1970.
+    pub time_ms: u64,
+    /// The name of the cluster that wrote it.
+    pub cluster: String,
+    /// That cluster's ID.
+    pub cluster_id: String,
+    /// The volumes.
+    pub volumes: Vec<RestoredVolume>,
+    /// The names of those that exist, and are overwritten.
+    pub overwritten: Vec<String>,
 }

@@ -206,6 +206,9 @@ endpoints! {
     /// Restores volumes from a backup
     restore_backup: Admin POST "/v1/repositories/{name}/restore" (name: REPOSITORY) body(RestoreBackup)
         => BackupRestoreBegun [202 "Started; the job shows the progress"] or [404 "No such repository, or no backup is eligible"];
+    /// Plans a restore of some volumes or of all, and changes nothing
+    plan_restore: Admin POST "/v1/repositories/{name}/restore-plan" (name: REPOSITORY) body(PlanRestore)
+        => RestorePlan [200 "OK"] or [404 "No such repository, or no backup is eligible"];
     /// The backups in the repositories, oldest first
     list_backups: Viewer GET "/v1/backups" query(BackupsQuery)
         => BackupList [200 "OK"] or [404 "No such repository", 409 "The named repository can't be listed"];

@@ -24,12 +24,18 @@ pub struct Repository {
     pub created_ms: u64,
     /// When its last check ended, in ms since 1970; null if it was never checked.
     pub checked_ms: Option<u64>,
-    /// The damage that this check found; null if it found none.
+    /// The damage that this check or a later job found; null if they found none.
     pub damage: Option<String>,
     /// How many of the cluster's volumes have a backup in it.
     pub volumes: u32,
     /// The time of this cluster's newest backup in it, in ms since 1970.
     pub newest_backup_ms: Option<u64>,
+    /// The time between automatic checks; 0 if there are none.
+    #[serde(default)]
+    pub check_every_seconds: u64,
+    /// The thousandths of the data that each of them reads.
+    #[serde(default)]
+    pub check_read_per_mille: u16,
 }
 
 /// All repositories.
@@ -51,6 +57,9 @@ pub struct RepositoryOpened {
     pub repository: Repository,
     /// Whether there was none at the URL, so that an empty one was made.
     pub initialized: bool,
+    /// Why the cluster can restore from it, but not back up to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_only: Option<String>,
 }
 
 /// A repository was removed from the cluster. Its backups stay where they are.
@@ -113,6 +122,18 @@ pub struct RepositoryAccess {
     /// The S3 storage class of new objects; empty for the default. Archive classes are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class: Option<String>,
+    /// Put the bucket's name into the host name, instead of the path.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub virtual_hosted: Option<bool>,
+    /// Back up to a store without conditional writes. Two clusters may then write one backup set unnoticed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconditional_writes: Option<bool>,
+    /// The time between automatic checks; 0 for none. By default, a week.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_every_seconds: Option<u64>,
+    /// The thousandths of the data that each of them reads; by default 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_read_per_mille: Option<u16>,
     /// The rate limit of each backup; 0 for none.
     pub bytes_per_second_max: Option<u64>,
 }

@@ -59,6 +59,9 @@ pub struct SchedulePlan {
     /// While its snapshots take more space than this on one replica of each volume, the oldest are deleted, whatever `keep` says.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub space_bytes_max: Option<u64>,
+    /// For backups: a rate limit in place of the repository's; 0 for full speed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_per_second_max: Option<u64>,
 }
 
 /// What a run does.

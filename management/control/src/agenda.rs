@@ -23,6 +23,7 @@ use crate::moves::Moves;
 use crate::policy::{Policy, Sites};
 use crate::positions::Positions;
 use crate::report::Progress;
+use crate::repository_checks::RepositoryChecks;
 use crate::returns::Returns;
 use crate::rotation::Rotator;
 use crate::schedules::Scheduler;
@@ -84,6 +85,8 @@ pub enum Topic {
     Clones,
     /// [`Bases`].
     Bases,
+    /// [`RepositoryChecks`].
+    RepositoryChecks,
     /// [`Points`].
     Points,
     /// [`Rebuilds`].
@@ -98,7 +101,7 @@ pub enum Topic {
 
 impl Topic {
     /// All of them, in their order.
-    pub const ALL: [Topic; 21] = [
+    pub const ALL: [Topic; 22] = [
         Topic::Domains,
         Topic::Sites,
         Topic::Moves,
@@ -115,6 +118,7 @@ impl Topic {
         Topic::Returns,
         Topic::Clones,
         Topic::Bases,
+        Topic::RepositoryChecks,
         Topic::Points,
         Topic::Rebuilds,
         Topic::Maintenance,
@@ -140,6 +144,7 @@ impl Topic {
             Topic::Switches => Box::new(Switches),
             Topic::Clones => Box::new(Flattener::default()),
             Topic::Bases => Box::new(Bases),
+            Topic::RepositoryChecks => Box::new(RepositoryChecks),
             Topic::Points => Box::new(Points::default()),
             Topic::Rebuilds => Box::new(Rebuilds::default()),
             Topic::Maintenance => Box::new(Expiry),

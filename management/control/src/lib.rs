@@ -24,6 +24,7 @@ pub mod places;
 pub mod policy;
 pub mod positions;
 pub mod report;
+pub mod repository_checks;
 pub mod returns;
 pub mod rotation;
 pub mod schedules;

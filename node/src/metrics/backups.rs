@@ -1,5 +1,6 @@
 //! The figures about backups, from the catalog.
 
+use isthmus_advice::backups::view::without_backup;
 use isthmus_catalog::Catalog;
 use std::time::Duration;
 
@@ -10,11 +11,11 @@ pub struct RepositoryFigures {
     pub name: String,
     /// Since its last check, or else since it was added.
     pub unchecked: Duration,
-    /// Whether that check has found damage.
+    /// Whether that check or a later job has found damage.
     pub is_damaged: bool,
     /// Volumes whose last backup by hand has failed.
     pub failed: u64,
-    /// The ages of the volumes' newest backups, oldest first.
+    /// The ages of the volumes' newest backups, oldest first. A backup that is due and absent counts from 1970.
     pub ages: Vec<(Duration, String)>,
 }
 
@@ -28,13 +29,17 @@ pub fn figures(catalog: &Catalog, volumes_max: usize, now_ms: u64) -> Vec<Reposi
                 catalog.volumes.get(id)?.name.clone(),
             ))
         }));
+        let lacking = without_backup(catalog, name, record, now_ms).into_iter();
+        ages.extend(
+            lacking.filter_map(|id| Some((age(0), catalog.volumes.get(&id)?.name.clone()))),
+        );
         ages.sort_by(|a, b| b.cmp(a));
         ages.truncate(volumes_max.max(1));
         let checked = record.checked.as_ref();
         RepositoryFigures {
             name: name.clone(),
             unchecked: age(checked.map_or(record.created_ms, |it| it.at_ms)),
-            is_damaged: checked.is_some_and(|it| it.damage.is_some()),
+            is_damaged: record.damage().is_some() || !record.health.lost.is_empty(),
             failed: record
                 .volumes
                 .values()

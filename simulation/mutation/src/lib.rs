@@ -322,11 +322,25 @@ pub enum Mutation {
     TrustEarlierPrimary,
     /// A worker does not check that kvdb has accepted the mark of its writes (I13).
     AssumeTransferMark,
+    /// An import takes any snapshot with its base's number for that base (I21).
+    MatchBasesByNumber,
+    /// A restore takes the newest backup of any volume with the name (I21).
+    RestoreByName,
+    /// A prune deletes the data of a backup whose file is missing (I22).
+    PruneAbsentBackups,
+    /// A pack that no index file names counts as lost.
+    TrustIndexAlone,
+    /// A check that can't open its repository leaves no warning (I20).
+    IgnoreLostKey,
+    /// A job fails when its keys expire, although the cluster has new ones.
+    KeepOldKeys,
+    /// A backup waits for a base that an accepted loss has taken.
+    WaitForLostBase,
 }
 
 impl Mutation {
     /// The mistakes that need the workers, which run only in `simulation regions`.
-    pub const REGIONS: [Mutation; 34] = [
+    pub const REGIONS: [Mutation; 41] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -361,6 +375,13 @@ impl Mutation {
         Mutation::SkipTransferMark,
         Mutation::TrustEarlierPrimary,
         Mutation::AssumeTransferMark,
+        Mutation::MatchBasesByNumber,
+        Mutation::RestoreByName,
+        Mutation::PruneAbsentBackups,
+        Mutation::TrustIndexAlone,
+        Mutation::IgnoreLostKey,
+        Mutation::KeepOldKeys,
+        Mutation::WaitForLostBase,
     ];
 
     /// All that one cluster shows.

@@ -41,6 +41,7 @@ impl Simulation {
                 name: NAME.to_owned(),
                 plan: Box::new(plan),
                 replaces: true,
+                bytes_per_second_max: None,
                 space_bytes_max: None,
             }));
         }

@@ -144,7 +144,7 @@ fn write(mut plan: Plan, file: &Path, options: &Options) -> Result<(), String> {
         );
         head = match &options.mutation {
             Some(name) => format!("# mutation: {name} breaks {rule}\n"),
-            None => format!("# known fault: {rule}\n"),
+            None => format!("# This broke {rule}.\n"),
         };
     }
     fs::write(file, head + &plan.to_text())

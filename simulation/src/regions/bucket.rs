@@ -127,6 +127,20 @@ impl State {
         self.objects.append(&mut self.hidden);
     }
 
+    /// A flaky store sometimes denies an object, or cuts it short.
+    fn answer(&mut self, path: &str) -> Option<Bytes> {
+        let data = self.objects.get(path)?.0.clone();
+        let is_flaky = now() < self.flaky_until
+            && ["data/", "index/", "snapshots/"]
+                .iter()
+                .any(|it| path.starts_with(it));
+        match is_flaky.then(|| self.random.below(64)) {
+            Some(0) => None,
+            Some(1) => Some(data.slice(..data.len() / 2)),
+            _ => Some(data),
+        }
+    }
+
     fn below(&self, folder: &str) -> impl Iterator<Item = (&String, &(Bytes, i64))> {
         // `0` follows `/`.
         self.objects
@@ -172,7 +186,7 @@ impl ObjectStore for Client {
     async fn get(&self, path: &str, part: &Part) -> Result<Option<Bytes>, Error> {
         let found = self.request(|state| match state.unreadable.contains(path) {
             true => Err(Error::Unreachable("HTTP 503".to_owned())),
-            false => Ok(state.objects.get(path).map(|it| it.0.clone())),
+            false => Ok(state.answer(path)),
         });
         let Some(mut data) = found.await? else {
             return Ok(None);
@@ -207,8 +221,10 @@ impl ObjectStore for Client {
 
     async fn delete(&self, path: &str) -> Result<(), Error> {
         let deleted = self.request(|state| {
-            // No prune can tell a hidden backup's packs from garbage.
-            if path.starts_with("data/") && !state.hidden.is_empty() {
+            // Without its receipt, no prune can tell a hidden backup's packs from garbage.
+            let lacks_receipt =
+                |it: &String| !state.has(&it.replace("snapshots", "isthmus/receipts"));
+            if path.starts_with("data/") && state.hidden.keys().any(lacks_receipt) {
                 state.damage.insert(Damage::Lost(Folder::Data));
             }
             state.unreadable.remove(path);

@@ -84,7 +84,9 @@ pub enum Rule {
     TwoSources,
     /// A cluster hears its peer while any node of either has a route to the other.
     Link,
-    /// A restore does not fail for keys that the operator has replaced.
+    /// The planner overwrites no volume with a namesake's backup (I21).
+    RestoreOrigin,
+    /// A restore does not fail for keys that the operator has replaced, or for a wrong answer.
     Retry,
     /// Every job ends once the faults have.
     JobEnds,

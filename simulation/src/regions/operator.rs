@@ -222,6 +222,7 @@ impl Operator {
             | Step::BackUp
             | Step::BackUpSnapshot
             | Step::RestoreAndCancel
+            | Step::RestoreAll
             | Step::Restore { .. }
             | Step::Check
             | Step::Prune

@@ -122,7 +122,7 @@ pub enum Step {
     StoreDown {
         for_us: Micros,
     },
-    /// Some requests are lost, throttled or late, or lose their answer.
+    /// Some requests are lost, throttled or late, lose their answer, or get a wrong one.
     StoreFlaky {
         for_us: Micros,
     },
@@ -189,6 +189,8 @@ pub enum Step {
     },
     /// Restores in place, and cancels the job while it writes.
     RestoreAndCancel,
+    /// Restores all volumes in place, and leaves the choice of backups to the planner.
+    RestoreAll,
     Check,
     Prune,
     Forget,

@@ -41,6 +41,7 @@ pub async fn run(world: &Handle) {
         end,
     });
     east.renew_pairing().await;
+    tokio::join!(east.renew_keys(), west.renew_keys());
     let has_ended = tokio::join!(east.end_jobs(), west.end_jobs());
     if has_ended != (true, true) {
         // Progress is blocked, but the stored copies must still be right.

@@ -1,12 +1,10 @@
 //! Transcripts and seeds of two clusters with the real workers.
 
 use crate::transcripts::transcripts_in;
-use clap::ValueEnum;
+
 use simulation::regions::plan::Plan;
 use simulation::regions::{self, Outcome, Rule, Sight};
 use simulation::timeline::Recording;
-
-const KNOWN_FAULT: &str = "# known fault: ";
 
 /// The name and the text of each.
 fn transcripts() -> impl Iterator<Item = (String, String)> {
@@ -18,6 +16,7 @@ fn transcripts() -> impl Iterator<Item = (String, String)> {
     })
 }
 
+#[cfg(feature = "mutations")]
 fn marked<'a>(text: &'a str, mark: &'a str) -> impl Iterator<Item = &'a str> {
     text.lines().filter_map(move |it| it.strip_prefix(mark))
 }
@@ -26,7 +25,9 @@ fn run(plan: Plan, ends_at: Option<Rule>) -> Outcome {
     regions::run(plan, ends_at, Recording::Off, Recording::Off)
 }
 
+#[cfg(feature = "mutations")]
 fn breaks(text: &str, rule: &str) -> bool {
+    use clap::ValueEnum;
     let rule = Rule::from_str(rule, false).unwrap();
     run(Plan::parse(text).unwrap(), Some(rule))
         .findings
@@ -35,12 +36,13 @@ fn breaks(text: &str, rule: &str) -> bool {
 }
 
 #[test]
-fn a_transcript_without_a_known_fault_breaks_no_rule() {
-    for (name, text) in transcripts().filter(|it| !it.1.contains(KNOWN_FAULT)) {
+fn a_transcript_breaks_no_rule() {
+    for (name, text) in transcripts() {
         let plan = Plan::parse(&text).unwrap();
         let wanted = [
             plan.setup.point_every_seconds.map(|_| Sight::Point),
-            plan.setup.has_repository.then_some(Sight::Backup),
+            (plan.setup.has_repository && !text.contains(r#""lost":"keys""#))
+                .then_some(Sight::Backup),
             Some(Sight::End),
         ];
         let findings = run(plan, None).findings;
@@ -52,18 +54,6 @@ fn a_transcript_without_a_known_fault_breaks_no_rule() {
                     .all(|it| findings.sights.contains_key(it)),
             "{name}: {findings:?}"
         );
-    }
-}
-
-#[test]
-fn each_known_fault_breaks_its_rule() {
-    for (name, text) in transcripts() {
-        for rule in marked(&text, KNOWN_FAULT) {
-            assert!(
-                breaks(&text, rule),
-                "{name} keeps {rule}: if the fault is fixed, delete the line that names it"
-            );
-        }
     }
 }
 

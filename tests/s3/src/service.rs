@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use s3s::dto::*;
-use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use s3s_fs::FileSystem;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,6 +29,12 @@ pub struct Faults {
     pub object_settings: BTreeSet<[String; 3]>,
     /// Answers uploads with 503 SlowDown if their key contains this.
     pub throttle_uploads_of: Option<&'static str>,
+    /// Answers that many downloads with this error code, if their key contains the text.
+    pub failed_downloads: Option<(u64, &'static str, String)>,
+    /// Refuses deletions.
+    pub no_deletions: bool,
+    /// Refuses uploads without a checksum, as Amazon does under Object Lock.
+    pub needs_checksum: bool,
 }
 
 pub(crate) struct Service {
@@ -108,6 +114,9 @@ impl S3 for Service {
         self.note_settings(&request);
         // `s3s-fs` refuses most classes.
         request.input.storage_class = None;
+        if self.faults.lock().needs_checksum && request.input.checksum_sha256.is_none() {
+            return Err(s3_error!(InvalidRequest));
+        }
         let throttled = self.faults.lock().throttle_uploads_of;
         if throttled.is_some_and(|it| request.input.key.contains(it)) {
             return Err(s3_error!(SlowDown));
@@ -125,6 +134,14 @@ impl S3 for Service {
     }
 
     async fn get_object(&self, request: S3Request<GetObjectInput>) -> Answer<GetObjectOutput> {
+        if let Some((left @ 1.., code, part)) = &mut self.faults.lock().failed_downloads
+            && request.input.key.contains(part.as_str())
+        {
+            *left -= 1;
+            return Err(S3ErrorCode::from_bytes(code.as_bytes())
+                .unwrap_or(S3ErrorCode::InternalError)
+                .into());
+        }
         let answer = self.read(self.files.get_object(request)).await?;
         self.faults.lock().downloaded_bytes +=
             answer.output.content_length.unwrap_or(0).unsigned_abs();
@@ -157,6 +174,9 @@ impl S3 for Service {
         &self,
         request: S3Request<DeleteObjectInput>,
     ) -> Answer<DeleteObjectOutput> {
+        if self.faults.lock().no_deletions {
+            return Err(s3_error!(AccessDenied));
+        }
         self.write(self.files.delete_object(request)).await
     }
 

@@ -24,6 +24,10 @@ pub struct Access {
     pub kms_key_id: Option<String>,
     /// The S3 storage class of new objects.
     pub storage_class: Option<String>,
+    /// Whether the bucket's name goes into the host name, instead of the path.
+    pub is_virtual_hosted: bool,
+    /// Whether to do without conditional writes. Two writers of a backup set may then miss each other.
+    pub is_unconditional: bool,
     /// For the store.
     pub credentials: Credentials,
     /// For the repository's key.
@@ -83,6 +87,11 @@ impl Access {
         }
         if let Some(endpoint) = &self.endpoint {
             check_endpoint(endpoint)?;
+            let has_name = reqwest::Url::parse(endpoint).is_ok_and(|it| it.domain().is_some());
+            require(
+                has_name || !self.is_virtual_hosted,
+                "virtual-hosted addressing needs a host name in the endpoint, not an IP address",
+            )?;
         }
         require(
             self.region.as_deref().is_none_or(|it| is_name(it, "-_")),

@@ -2,36 +2,43 @@
 //! the set's head, write the snapshot.
 
 pub(crate) mod copier;
+mod draft;
 mod files;
+mod narrow;
 pub(crate) mod notes;
 mod plan;
 pub(crate) mod request;
 mod uploader;
 
+use crate::access::require;
+use crate::chunks::CHUNKS_MAX;
 use crate::error::Error;
 use crate::id::Id;
 use crate::index::Index;
 use crate::lock::Lock;
 use crate::meter::Meter;
+use crate::pack::Kind;
 use crate::repository::Repository;
-use crate::snapshot::{
-    self, Backup, MANIFEST_BYTES_MAX, MANIFEST_NAME, MANIFEST_VERSION, Manifest, OWN_FOLDER,
-    Stored, image_name,
-};
+use crate::segments::{EMPTY_SEGMENT, seal_empty_segment};
+use crate::snapshot::{Backup, COMPACT_VERSION, MANIFEST_VERSION, Manifest, Stored, image_name};
 use crate::staging::Staged;
 use crate::task::blocking;
-use crate::tree::writer::{Entry, TreePack};
+use crate::tree::writer::Entry;
 use crate::tree::{self, Tree};
 use copier::Copier;
+use draft::Draft;
 use files::{Files, LISTS_NAME};
-use isthmus_transfer::Image;
-use notes::{Counts, Notes};
+use isthmus_transfer::{Image, VolumeError};
+use notes::Notes;
 use plan::{Base, Plan};
 use request::{BackupRequest, BackupVolume};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uploader::Uploader;
+
+/// A backup with more chunks is compact. Version 0.3 can't read that, so smaller ones are not.
+const PLAIN_CHUNKS_MAX: u64 = 1 << 21;
 
 impl Repository {
     /// Backs up volumes. After a failure, the same request resumes on any node.
@@ -70,7 +77,14 @@ impl Repository {
             notes: &notes,
             meter,
         };
-        let outcome = Box::pin(run.run(staged)).await;
+        let outcome = Box::pin(async {
+            let Stored { tree, manifest } = run.run(staged).await?;
+            if !request.is_compatible {
+                self.write_receipt(&manifest.backup.id, tree).await?;
+            }
+            Ok(manifest.backup)
+        })
+        .await;
         if outcome.is_ok() {
             notes.remove().await;
         }
@@ -91,7 +105,7 @@ struct Run<'a, I> {
 }
 
 impl<I: Image> Run<'_, I> {
-    async fn run(&self, staged: Option<Staged>) -> Result<Backup, Error> {
+    async fn run(&self, staged: Option<Staged>) -> Result<Stored, Error> {
         let Self {
             repository,
             request,
@@ -105,9 +119,20 @@ impl<I: Image> Run<'_, I> {
         if let Some(set) = &request.set {
             repository.check_writer(&set.name, &set.writer).await?;
         }
+        repository.check_conditions().await?;
         repository.keep_reserve().await?;
-        let index = Index::load(repository, meter).await?;
-        let plans = self.plan(&index, backups).await?;
+        let mut index = Index::load(repository, meter).await?;
+        let mut plans = self.plan(&index, &backups).await?;
+        index.report_damage(repository, meter).await?;
+        if index.needs_repair() {
+            index.repair(repository, self.lock, meter).await?;
+        }
+        if index.needs_repair() || !index.reader.bad_packs().is_empty() {
+            index = Index::load(repository, meter).await?;
+            plans = self.plan(&index, &backups).await?;
+        }
+        drop(backups);
+        let is_compact = self.is_compact(&plans)?;
         let earlier = self.notes.apply(&plans, &index, meter).await?;
         for plan in plans.clone() {
             meter.planned(blocking(move || copier::unknown_bytes(&plan)).await?);
@@ -122,40 +147,84 @@ impl<I: Image> Run<'_, I> {
             Some(staged) => files::store(&copier, &mut uploader, staged).await?,
             None => Files::default(),
         };
-        for (number, plan) in plans.iter().enumerate() {
-            let copied = copier
-                .copy_volume(&mut uploader, number, &request.volumes[number].image, plan)
-                .await;
-            // The store still works, so the next attempt can have everything that was read.
-            if matches!(copied, Err(Error::Volume(_))) && uploader.flush().await.is_ok() {
-                let _ = uploader.checkpoint().await;
-            }
-            copied?;
+        let left_out = self.copy_volumes(&copier, &mut uploader, &plans).await?;
+        if is_compact && !index.can_reuse(EMPTY_SEGMENT, Kind::Data)? {
+            let key = repository.key.clone();
+            uploader
+                .add(blocking(move || seal_empty_segment(&key)).await?)
+                .await?;
         }
-        let root = self
-            .write_trees(&copier, &mut uploader, &plans, &files)
+        // In a pack with volume data, the other files would keep that data from being pruned.
+        uploader.flush().await?;
+        let mut draft = self.draft(plans, files, left_out, is_compact);
+        uploader.counts().copy_to(&mut draft.manifest.backup);
+        let root = draft
+            .write_trees(&copier, &mut uploader, request.files.clone())
             .await?;
-        uploader.write_index().await?;
-        self.commit(
-            &index,
-            root,
-            &files,
-            self.manifest(&plans, &files, uploader.counts()),
-        )
-        .await
+        uploader.counts().copy_to(&mut draft.manifest.backup);
+        self.commit(&index, root, draft).await
     }
 
-    fn finished(&self, backups: &[Stored]) -> Option<Backup> {
-        let done = backups
+    fn finished(&self, backups: &[Stored]) -> Option<Stored> {
+        backups
             .iter()
-            .find(|it| it.manifest.token == self.request.token);
-        done.map(|it| it.manifest.backup.clone())
+            .find(|it| it.manifest.token == self.request.token)
+            .cloned()
     }
 
-    async fn plan(&self, index: &Arc<Index>, backups: Vec<Stored>) -> Result<Vec<Plan>, Error> {
+    /// Fails if the list of chunks would not fit in a tree.
+    fn is_compact(&self, plans: &[Plan]) -> Result<bool, Error> {
+        let count = |is_compact| {
+            plans
+                .iter()
+                .map(|it| it.chunks.blob_count(is_compact))
+                .sum::<u64>()
+        };
+        let is_compact = !self.request.is_compatible && count(false) > PLAIN_CHUNKS_MAX;
+        require(
+            count(is_compact) <= CHUNKS_MAX,
+            "the volumes are too large for one backup, which holds 60 million chunks. Back them up in several groups",
+        )?;
+        Ok(is_compact)
+    }
+
+    /// Returns the volumes that can't be read, each with the reason. It fails if that is all of them.
+    async fn copy_volumes(
+        &self,
+        copier: &Copier<'_>,
+        uploader: &mut Uploader<'_>,
+        plans: &[Plan],
+    ) -> Result<BTreeMap<String, String>, Error> {
+        // A client's files describe all of their volumes.
+        let may_be_partial = !self.request.is_compatible && self.request.staged.is_none();
+        let mut left_out = BTreeMap::new();
+        for (number, (volume, plan)) in self.request.volumes.iter().zip(plans).enumerate() {
+            match copier
+                .copy_volume(uploader, number, &volume.image, plan)
+                .await
+            {
+                Err(Error::Volume(VolumeError::Failed(why)))
+                    if may_be_partial && left_out.len() + 1 < plans.len() =>
+                {
+                    left_out.insert(volume.description.name.clone(), format!("{why:.200}"));
+                }
+                Err(error @ Error::Volume(_)) => {
+                    // The store still works, so the next attempt can have everything that was read.
+                    if uploader.flush().await.is_ok() {
+                        let _ = uploader.checkpoint().await;
+                    }
+                    return Err(error);
+                }
+                copied => copied?,
+            }
+        }
+        Ok(left_out)
+    }
+
+    async fn plan(&self, index: &Arc<Index>, backups: &[Stored]) -> Result<Vec<Plan>, Error> {
         let (mut plans, mut root) = (Vec::new(), None);
         for volume in &self.request.volumes {
-            let base = match self.base(index, &backups, volume, &mut root).await {
+            let base = match self.base(index, backups, volume, &mut root).await {
                 Err(Error::Unreadable { .. }) => None,
                 base => base?,
             };
@@ -199,67 +268,17 @@ impl<I: Image> Run<'_, I> {
             Some((id, tree)) if id == stored.tree => tree,
             _ => tree::reader::read(self.repository, index, stored.tree, self.meter).await?,
         };
-        let chunks = stored.chunks(&root.insert((stored.tree, tree)).1, number)?;
+        let chunks = stored
+            .chunks(&root.insert((stored.tree, tree)).1, number)
+            .await?;
         Ok(Some(Base {
             snapshot_id: parent.base_snapshot_id,
-            grid: stored.grid(number),
+
             chunks,
         }))
     }
 
-    /// Stores the other files and both trees, and returns the root.
-    async fn write_trees(
-        &self,
-        copier: &Copier<'_>,
-        uploader: &mut Uploader<'_>,
-        plans: &[Plan],
-        staged: &Files,
-    ) -> Result<Id, Error> {
-        // In a pack with volume data, these files would keep that data from being pruned.
-        uploader.flush().await?;
-        let manifest = json!(self.manifest(plans, staged, uploader.counts())).to_string();
-        let (mut files, mut own) = (self.request.files.clone(), BTreeMap::new());
-        files.push((MANIFEST_NAME.into(), manifest.into()));
-        for (name, data) in files {
-            let bytes = data.len() as u64;
-            let content = copier
-                .copy_bytes(uploader, data, MANIFEST_BYTES_MAX as u64)
-                .await?;
-            own.insert(name, Entry::File { bytes, content });
-        }
-        uploader.flush().await?;
-        own.extend(
-            staged
-                .lists_file
-                .clone()
-                .map(|it| (LISTS_NAME.to_owned(), it)),
-        );
-        let mut entries = staged.top.clone();
-        for (volume, plan) in self.request.volumes.iter().zip(plans) {
-            let entry = Entry::File {
-                bytes: plan.grid.bytes,
-                content: plan.chunks.clone(),
-            };
-            entries.insert(image_name(&volume.description.name), entry);
-        }
-        let (repository, time) = (self.repository.clone(), self.request.time()?);
-        let written = blocking(move || {
-            let mut pack = TreePack::new(repository)?;
-            entries.insert(OWN_FOLDER.into(), Entry::Folder(pack.add(&own, &time)?));
-            Ok((pack.add(&entries, &time)?, pack.finish()?))
-        });
-        let (root, (pack, file)) = written.await?;
-        uploader.add_trees(pack, file).await?;
-        Ok(root)
-    }
-
-    async fn commit(
-        &self,
-        index: &Index,
-        root: Id,
-        files: &Files,
-        mut manifest: Manifest,
-    ) -> Result<Backup, Error> {
+    async fn commit(&self, index: &Index, root: Id, mut draft: Draft) -> Result<Stored, Error> {
         let Self {
             repository,
             request,
@@ -273,64 +292,44 @@ impl<I: Image> Run<'_, I> {
         if index.is_outdated(repository).await? {
             return Err(Error::LockLost);
         }
-        let mut paths = vec![format!("/{OWN_FOLDER}")];
-        paths.extend(
-            request
-                .volumes
-                .iter()
-                .map(|it| format!("/{}", image_name(&it.description.name))),
-        );
-        paths.extend(files.top.keys().map(|it| format!("/{it}")));
-        paths.sort();
-        let time = request.time()?;
-        let mut encode = |sequence: u64| {
-            manifest.backup.sequence = sequence;
-            let mut tags = vec!["isthmus".to_owned()];
-            if let Some(set) = &request.set {
-                tags.extend([format!("set={}", set.name), format!("sequence={sequence}")]);
-            }
-            repository.encode(&json!({
-                "time": time, "tree": root, "paths": paths, "hostname": request.cluster_name,
-                "username": "isthmus", "tags": tags, "isthmus": manifest,
-            }))
-        };
-        let mut file = encode(0);
         if let Some(set) = &request.set {
-            let numbered = |sequence| {
-                file = encode(sequence);
-                Some(Id::of(&file))
-            };
-            repository.claim(&set.name, &set.writer, numbered).await?;
+            draft.manifest.backup.sequence = repository.claim(&set.name, &set.writer).await?;
         }
-        let id = Id::of(&file);
-        self.lock
-            .put(format!("{}/{id}", snapshot::FOLDER), file)
-            .await?;
-        if let Some(set) = &request.set {
-            // A takeover after this check finds the snapshot, and does not void it.
-            let is_writer = repository.check_writer(&set.name, &set.writer).await;
-            let void = repository.delete_void().await;
-            is_writer?;
-            if void?.contains(&id) {
-                // The set was taken over, and back. Another attempt claims a new head.
-                return Err(Error::LockLost);
-            }
-        }
-        manifest.backup.id = id.to_string();
-        Ok(manifest.backup)
+        draft.write_snapshot(repository, self.lock, root).await
     }
 
-    fn manifest(&self, plans: &[Plan], files: &Files, counts: Counts) -> Manifest {
+    fn draft(
+        &self,
+        plans: Vec<Plan>,
+        files: Files,
+        left_out: BTreeMap<String, String>,
+        is_compact: bool,
+    ) -> Draft {
         let request = self.request;
-        Manifest {
-            version: MANIFEST_VERSION,
+        let (mut root, mut volumes, mut chunk_bytes) = (files.top, Vec::new(), Vec::new());
+        for (BackupVolume { description, .. }, Plan { chunks, .. }) in
+            request.volumes.iter().zip(plans)
+        {
+            if !left_out.contains_key(&description.name) {
+                volumes.push(Arc::new(description.clone()));
+                chunk_bytes.push(chunks.grid.chunk_bytes);
+                root.insert(
+                    image_name(&description.name),
+                    Entry::Volume { chunks, is_compact },
+                );
+            }
+        }
+        let manifest = Manifest {
+            version: if is_compact {
+                COMPACT_VERSION
+            } else {
+                MANIFEST_VERSION
+            },
             token: request.token.clone(),
-            chunk_bytes: plans.iter().map(|it| it.grid.chunk_bytes).collect(),
-            file_lists: files.lists.clone(),
+            chunk_bytes,
+            file_lists: files.lists,
             backup: Backup {
-                id: String::new(),
-                sequence: 0,
-                labels: files.labels.clone(),
+                labels: files.labels,
                 files: request.staged.as_ref().map(|_| files.count as u64),
                 time_ms: request.time_ms,
                 begun_ms: request.begun_ms,
@@ -338,16 +337,18 @@ impl<I: Image> Run<'_, I> {
                 snapshot: request.snapshot.clone(),
                 snapshot_name: request.snapshot_name.clone(),
                 set: request.set.as_ref().map(|it| it.name.clone()),
-                volumes: request
-                    .volumes
-                    .iter()
-                    .map(|it| it.description.clone())
-                    .collect(),
+                volumes,
+                left_out,
+                cluster_volumes: request.cluster_volumes.clone(),
                 schedules: Arc::new(request.schedules.clone()),
-                read_bytes: counts.read_bytes,
-                stored_bytes: counts.stored_bytes,
-                metadata_bytes: counts.metadata_bytes,
+                ..Backup::default()
             },
+        };
+        let own = BTreeMap::from_iter(files.lists_file.map(|it| (LISTS_NAME.to_owned(), it)));
+        Draft {
+            manifest,
+            root,
+            own,
         }
     }
 }

@@ -1,9 +1,11 @@
 //! This node's folder for one repository: decoded copies of files that never change, and scratch files.
 //!
-//! An entry is named by its source's hash, and is used only while the store lists that source. So it can't be outdated.
+//! An entry is used only while the store lists its source with the same hash, size and time. So it can't be outdated.
 
 use crate::error::Error;
 use crate::id::Id;
+use crate::store::listed::Listed;
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -38,9 +40,10 @@ impl Cache {
         }
     }
 
-    /// Removes the entries that are not in `sorted`, and files that a crash left unfinished.
-    pub fn retain(&self, folder: &str, sorted: &[Id]) {
+    /// Removes the entries of files that are not `listed`, and files that a crash left unfinished.
+    pub fn retain(&self, folder: &str, listed: &[Listed]) {
         const WRITE_TIME_MAX: Duration = Duration::from_secs(3600);
+        let keys = BTreeSet::from_iter(listed.iter().map(Listed::cache_key));
         for entry in fs::read_dir(self.0.join(folder))
             .into_iter()
             .flatten()
@@ -48,7 +51,7 @@ impl Cache {
         {
             let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
             let is_needless = match Id::parse(&entry.file_name().to_string_lossy()) {
-                Some(id) => sorted.binary_search(&id).is_err(),
+                Some(id) => !keys.contains(&id),
                 None => age().is_some_and(|age| age > WRITE_TIME_MAX),
             };
             if is_needless {

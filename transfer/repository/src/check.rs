@@ -1,22 +1,25 @@
 //! Checks that every backup can be restored.
 
-mod packs;
+pub(crate) mod packs;
 
-use crate::chunks::{Grid, IdList, add_range};
+use crate::chunks::{IdList, add_range};
 use crate::error::Error;
 use crate::id::Id;
-use crate::index::{self, DAMAGED, Index, Place};
+use crate::index::{Index, Place};
 use crate::lock::Lock;
+use crate::marks::{BROKEN, DAMAGED};
 use crate::meter::Meter;
 use crate::pack::Kind;
+use crate::receipts;
 use crate::repository::Repository;
+use crate::segments::{Chunks, EMPTY_SEGMENT};
 use crate::snapshot::{self, Stored};
 use crate::task::blocking;
 use crate::tree::{self, Tree};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use isthmus_runtime::random;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -40,6 +43,12 @@ pub struct CheckReport {
     pub damage: Vec<Damage>,
     /// The files that are damaged or missing, for people. They need not affect a backup.
     pub problems: Vec<String>,
+    /// All backups that can't be restored completely, each with the ids of its damaged volumes; none if its file is unreadable.
+    pub broken: BTreeMap<String, Option<BTreeSet<u64>>>,
+    /// The number of packs whose index was rebuilt.
+    pub reindexed_packs: u64,
+    /// The number of backups that are gone, although Isthmus has not deleted them.
+    pub absent_backups: u64,
 }
 
 /// A volume in a backup that can't be restored completely.
@@ -68,7 +77,7 @@ impl CheckReport {
 
 impl Repository {
     /// Checks the index, the backups' trees and the sizes of all packs. It also reads a random share of the packs, and those that
-    /// were damaged before. Later backups store the data of damaged packs again, which also repairs older backups.
+    /// were damaged before. Later backups store the data of damaged packs again, which also repairs older backups. A lost index is rebuilt.
     pub async fn check(
         &self,
         read_data_per_mille: u32,
@@ -79,7 +88,7 @@ impl Repository {
             Err(error) if error.forbids_writing() => None,
             Err(error) => return Err(error),
         };
-        let outcome = Box::pin(check(self, read_data_per_mille, meter)).await;
+        let outcome = Box::pin(check(self, lock.as_ref(), read_data_per_mille, meter)).await;
         match lock {
             Some(lock) => lock.release(outcome).await,
             None => outcome,
@@ -100,14 +109,20 @@ struct Run<'a> {
 
 async fn check(
     repository: &Repository,
+    lock: Option<&Lock>,
     per_mille: u32,
     meter: &Meter,
 ) -> Result<CheckReport, Error> {
+    let receipts = repository.store.list_ids(receipts::FOLDER).await?;
     // Snapshots are listed first, so that the index covers them even while backups run.
     let snapshots = repository.store.list_ids(snapshot::FOLDER).await?;
     let index = Index::load_uncached(repository, meter).await?;
     let report = CheckReport {
         packs: index.packs.len() as u64,
+        absent_backups: receipts
+            .iter()
+            .filter(|it| snapshots.binary_search(it).is_err())
+            .count() as u64,
         ..CheckReport::default()
     };
     let mut run = Run {
@@ -118,70 +133,112 @@ async fn check(
         sound_trees: HashSet::new(),
         report,
     };
-    for (id, error) in &index.unreadable {
-        run.report.problem(error);
-        index::mark_damaged(repository, *id).await?;
-    }
     for pack in index.packs.iter().filter(|it| it.bytes.is_none()) {
         run.report.problem(format!("pack {} is missing", pack.id));
     }
     run.read_packs(per_mille).await?;
     for id in snapshots {
         match run.check_snapshot(id).await {
-            Err(Error::Unreadable { what, why }) => run
-                .report
-                .problem(format!("snapshot {id:.8}: {what} is unreadable: {why}")),
+            Err(Error::Unreadable { what, why }) => {
+                run.report.broken.entry(id.to_string()).or_default();
+                run.report
+                    .problem(format!("snapshot {id:.8}: {what} is unreadable: {why}"));
+            }
             checked => checked?,
         }
     }
-    if !run.report.is_ok() && index.is_outdated(repository).await? {
+    if !(run.report.is_ok() && index.reader.bad_packs().is_empty())
+        && index.is_outdated(repository).await?
+    {
         return Err(Error::LockLost);
     }
+    run.repair_index(lock).await?;
+    run.mark_findings().await?;
     Ok(run.report)
 }
 
 impl Run<'_> {
+    async fn repair_index(&mut self, lock: Option<&Lock>) -> Result<(), Error> {
+        let (repository, index) = (self.repository, &self.index);
+        if !index.needs_repair() && index.unreadable.is_empty() {
+            return Ok(());
+        }
+        let Some(lock) = lock else {
+            self.report.problem("its index is incomplete. Restores read the packs' headers instead, and a check with write access rebuilds it");
+            return Ok(());
+        };
+        self.report.reindexed_packs = index.repair(repository, lock, self.meter).await?;
+        if !index.delete_unreadable(repository).await? {
+            for (id, error) in &index.unreadable {
+                self.report.problem(error);
+                repository.mark(DAMAGED, *id).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn mark_findings(&mut self) -> Result<(), Error> {
+        let (repository, index) = (self.repository, &self.index);
+        let mut packs = index.reader.bad_packs();
+        packs
+            .iter()
+            .for_each(|it| self.report.problem(index.reader.describe(*it)));
+        packs.extend(
+            index
+                .packs
+                .iter()
+                .filter(|it| it.bytes.is_none())
+                .map(|it| it.id),
+        );
+        packs.retain(|it| index.marked.binary_search(it).is_err());
+        let marked = BTreeSet::from_iter(repository.marks(BROKEN).await?);
+        let broken = BTreeSet::from_iter(self.report.broken.keys().filter_map(|it| Id::parse(it)));
+        for id in &broken - &marked {
+            repository.mark(BROKEN, id).await?;
+            self.meter.tick();
+        }
+        for id in &marked - &broken {
+            repository.unmark(BROKEN, id).await?;
+            self.meter.tick();
+        }
+        for id in packs {
+            repository.mark(DAMAGED, id).await?;
+            self.meter.tick();
+        }
+        Ok(())
+    }
+
     async fn read_packs(&mut self, per_mille: u32) -> Result<(), Error> {
         let (repository, index) = (self.repository, self.index.clone());
         let mut chosen = choose(&index, per_mille);
         self.report.read_packs = chosen.len() as u64;
         self.report.read_bytes = chosen.values().map(|it| it.1).fold(0, u64::saturating_add);
         self.meter.planned(self.report.read_bytes);
-        let (mut files, mut waiting) = (index.files.iter(), Vec::new());
+        let (mut files, mut waiting) = (index.sources.iter(), Vec::new());
         let (mut reads, mut bad_blobs) = (FuturesUnordered::new(), HashSet::new());
         loop {
             while waiting.is_empty() && !chosen.is_empty() {
                 let Some(&file) = files.next() else { break };
-                if index.unreadable.iter().all(|it| it.0 != file) {
-                    waiting = index::file::read(repository, file, true)
-                        .await?
-                        .ok_or(Error::LockLost)?;
-                }
+                waiting = index.packs_in(repository, file).await?;
             }
             if reads.len() < READS_MAX
                 && let Some(pack) = waiting.pop()
             {
                 if let Some((number, bytes)) = chosen.remove(&pack.id) {
-                    let verdict = packs::verify(repository, pack, bytes, self.meter);
-                    reads.push(async move { (number, verdict.await) });
+                    let verdict = packs::verify(repository, &index, pack, bytes, self.meter);
+                    reads.push(async move { (number, bytes, verdict.await) });
                 }
                 continue;
             }
-            let Some((number, verdict)) = reads.next().await else {
+            let Some((number, bytes, verdict)) = reads.next().await else {
                 break;
             };
             let verdict = verdict?;
+            self.meter.done(bytes);
             bad_blobs.extend(verdict.bad_blobs.iter().map(|offset| (number, *offset)));
-            if !verdict.is_intact {
-                self.report
-                    .problem(format!("pack {} is damaged", verdict.pack));
-                index::mark_damaged(repository, verdict.pack).await?;
-            } else if index.marked.binary_search(&verdict.pack).is_ok() {
-                // Somebody has put a good copy back. If the mark stays, that only costs space.
-                let _ = repository
-                    .store
-                    .delete(&format!("{DAMAGED}/{}", verdict.pack))
-                    .await;
+            // Somebody has put a good copy back.
+            if verdict.is_intact && index.marked.binary_search(&verdict.pack).is_ok() {
+                repository.unmark(DAMAGED, verdict.pack).await?;
             }
         }
         self.bad_blobs = Arc::new(bad_blobs);
@@ -204,7 +261,14 @@ impl Run<'_> {
         if let Ok(_) | Err(Error::Unreadable { .. }) = &root {
             self.check_volumes(&stored, root.as_ref().ok()).await?;
         }
-        self.check_files(&root?).await
+        let checked = self.check_files(&root?).await;
+        if checked.is_err() {
+            self.report
+                .broken
+                .entry(id.to_string())
+                .or_insert(Some(BTreeSet::new()));
+        }
+        checked
     }
 
     /// Checks all files but the volumes.
@@ -229,11 +293,13 @@ impl Run<'_> {
     }
 
     async fn check_content(&self, content: IdList) -> Result<(), Error> {
-        let grid = Grid {
-            bytes: content.len(),
-            chunk_bytes: 1,
-        };
-        match self.lost_ranges(grid, content).await?.is_empty() {
+        let has_blob = self.has_blob();
+        let is_whole = blocking(move || {
+            content
+                .iter_from(0)
+                .try_fold(true, |is_whole, it| Ok(has_blob(it?.1)? && is_whole))
+        });
+        match is_whole.await? {
             true => Ok(()),
             false => Err(Error::unreadable(
                 "a file",
@@ -245,10 +311,22 @@ impl Run<'_> {
     async fn check_volumes(&mut self, stored: &Stored, root: Option<&Tree>) -> Result<(), Error> {
         let backup = &stored.manifest.backup;
         for (number, volume) in backup.volumes.iter().enumerate() {
-            let ranges = match root.and_then(|root| stored.chunks(root, number).ok()) {
-                Some(chunks) => self.lost_ranges(stored.grid(number), chunks).await?,
-                None => Vec::from_iter(Some(0..volume.bytes)),
+            let chunks = match root {
+                Some(root) => Some(stored.chunks(root, number).await),
+                None => None,
             };
+            let ranges = match chunks {
+                None | Some(Err(Error::Unreadable { .. })) => Vec::from_iter(Some(0..volume.bytes)),
+                Some(chunks) => self.lost_ranges(chunks?).await?,
+            };
+            if !ranges.is_empty() {
+                self.report
+                    .broken
+                    .entry(backup.id.clone())
+                    .or_default()
+                    .get_or_insert_default()
+                    .insert(volume.id);
+            }
             if !ranges.is_empty() && self.report.damage.len() < FINDINGS_MAX {
                 self.report.damage.push(Damage {
                     backup_id: backup.id.clone(),
@@ -261,22 +339,39 @@ impl Run<'_> {
     }
 
     /// Chunks of zeroes count as present, because a restore does not read them.
-    async fn lost_ranges(&self, grid: Grid, chunks: IdList) -> Result<Vec<Range<u64>>, Error> {
-        let (index, bad_blobs) = (self.index.clone(), self.bad_blobs.clone());
-        self.meter.tick();
+    async fn lost_ranges(&self, chunks: Chunks) -> Result<Vec<Range<u64>>, Error> {
+        let has_blob = self.has_blob();
         blocking(move || {
-            let is_good =
-                |it: &Place| it.exists() && !bad_blobs.contains(&(it.pack_number, it.blob.offset));
-            let (zeroes, mut ranges) = (grid.zeroes(), Vec::new());
-            for item in chunks.iter_from(0) {
+            let (grid, mut ranges) = (chunks.grid, Vec::new());
+            let zeroes = grid.zeroes();
+            // restic does read them, so they must be in a rebuilt index.
+            for id in [
+                zeroes.id(0),
+                zeroes.id(grid.count().saturating_sub(1)),
+                EMPTY_SEGMENT,
+            ] {
+                has_blob(id)?;
+            }
+            for item in chunks.iter() {
                 let (chunk, id) = item?;
-                if id != zeroes.id(chunk) && !index.places(id, Kind::Data)?.iter().any(is_good) {
+                if id != zeroes.id(chunk) && !has_blob(id)? {
                     add_range(&mut ranges, grid.range(chunk));
                 }
             }
             Ok(ranges)
         })
         .await
+    }
+
+    /// A test of whether a data blob has a good copy. It blocks.
+    fn has_blob(&self) -> impl Fn(Id) -> Result<bool, Error> + Send + use<> {
+        let (index, bad_blobs) = (self.index.clone(), self.bad_blobs.clone());
+        self.meter.tick();
+        move |id| {
+            let is_good =
+                |it: &Place| it.exists() && !bad_blobs.contains(&(it.pack_number, it.blob.offset));
+            Ok(index.places(id, Kind::Data)?.iter().any(is_good))
+        }
     }
 }
 

@@ -2,6 +2,8 @@
 
 use crate::error::Error;
 use crate::id::Id;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
@@ -71,7 +73,14 @@ impl Grid {
     }
 
     pub fn zeroes(self) -> Zeroes {
-        let of = |chunk| Id::of(&vec![0; self.length(chunk) as usize]);
+        /// Chunks have at most 1,025 different lengths.
+        static BY_LENGTH: Mutex<BTreeMap<u64, Id>> = Mutex::new(BTreeMap::new());
+        let of = |chunk| {
+            *BY_LENGTH
+                .lock()
+                .entry(self.length(chunk))
+                .or_insert_with_key(|length| Id::of(&vec![0; *length as usize]))
+        };
         Zeroes {
             whole: of(0),
             last: of(self.count().saturating_sub(1)),

@@ -24,6 +24,9 @@ const FIRST_ANSWER_TIME_MAX: Duration = Duration::from_secs(7);
 /// Racing creators agree on one key and configuration through this object. A second key file would confuse restic.
 const DRAFT: &str = "isthmus/draft";
 
+/// It stays, so that a test of conditional writes takes one request.
+const CONDITIONS: &str = "isthmus/conditions";
+
 #[derive(Serialize, Deserialize)]
 struct Config {
     version: u32,
@@ -40,14 +43,19 @@ struct Draft {
 impl Repository {
     /// Opens the repository, or initialises it if there is none. Returns whether it is new.
     ///
-    /// Refuses a store that ignores conditional writes. An existing repository may be read-only.
+    /// Only a new repository needs a store that takes writes.
     pub async fn create(access: &Access, cache_dir: &Path) -> Result<(Self, bool), Error> {
         let store = Store::connect(access).await?;
         if let Some(config) = read_config(&store).await? {
             let repository = unlock(&store, config, access, cache_dir).await?;
             // A creator that crashed may have left its draft, with a copy of the key file.
-            unless_read_only(store.delete(DRAFT).await)?;
-            unless_read_only(probe_conditions(&store).await)?;
+            if store
+                .get_range(DRAFT, 0..1)
+                .await
+                .is_ok_and(|it| !it.is_empty())
+            {
+                let _ = store.discard(DRAFT).await;
+            }
             return Ok((repository, false));
         }
         let is_new = initialise(&store, access).await?;
@@ -71,20 +79,10 @@ impl Repository {
         Ok(repository)
     }
 
-    /// Refuses a store that ignores conditional writes. A read-only one passes.
+    /// Fails unless the store takes writes, and honours their conditions.
     pub async fn check_conditions(&self) -> Result<(), Error> {
-        unless_read_only(probe_conditions(&self.store).await)
+        self.store.check_conditions(CONDITIONS).await
     }
-}
-
-fn unless_read_only(outcome: Result<(), Error>) -> Result<(), Error> {
-    outcome.or_else(|error| {
-        if error.forbids_writing() {
-            Ok(())
-        } else {
-            Err(error)
-        }
-    })
 }
 
 async fn read_config(store: &Store) -> Result<Option<Bytes>, Error> {
@@ -197,7 +195,7 @@ async fn initialise(store: &Store, access: &Access) -> Result<bool, Error> {
             is_ours &= draft.is_none_or(|draft| config.is_some_and(|it| it == draft.config));
         }
     }
-    store.delete(DRAFT).await?;
+    store.discard(DRAFT).await?;
     Ok(is_ours)
 }
 
@@ -220,13 +218,8 @@ fn draft(password: &str) -> Bytes {
 
 async fn probe_conditions(store: &Store) -> Result<(), Error> {
     let path = format!("{PROBES}/{}", Id::random());
-    store.create(&path, Bytes::from_static(b"first")).await?;
-    let overwrote = store.create(&path, Bytes::from_static(b"second")).await;
-    store.delete(&path).await?;
-    match overwrote? {
-        true => Err(Error::NoConditionalWrites),
-        false => Ok(()),
-    }
+    let checked = store.check_conditions(&path).await;
+    checked.and(store.discard(&path).await)
 }
 
 /// A random irreducible polynomial of degree 53 over GF(2). restic needs one to cut its own backups into chunks.

@@ -24,7 +24,7 @@ pub enum Error {
     #[error("{0}")]
     Unsupported(String),
     #[error(
-        "the store ignores conditional writes (If-None-Match), so two clusters could overwrite each other's backups. Upgrade the store, or use another one"
+        "the store ignores conditional writes (If-None-Match), so two clusters could overwrite each other's backups. You can restore from it. To back up to it anyway, give the repository --unconditional-writes"
     )]
     NoConditionalWrites,
     #[error("bucket {0} does not exist. Create it, or check the URL and the endpoint")]
@@ -124,7 +124,10 @@ impl Error {
 
     /// Whether a store that answers a write like this may still be readable.
     pub(crate) fn forbids_writing(&self) -> bool {
-        matches!(self, Self::ReadOnly(_) | Self::Refused(_) | Self::Full(_))
+        matches!(
+            self,
+            Self::ReadOnly(_) | Self::Refused(_) | Self::Full(_) | Self::Unsupported(_)
+        )
     }
 
     pub(crate) fn unreadable(what: impl ToString, why: impl ToString) -> Self {

@@ -1,17 +1,12 @@
 //! One writer for each backup set: before it changes the set, the writer creates the set's next numbered head.
 //!
-//! A backup's head names its snapshot, which is written next. A takeover voids the snapshots that are named but still absent, and
-//! listings ignore void ones. So a set gains no backup of its old writer once a takeover has returned.
+//! A backup that was under way at a takeover may still arrive. It is kept, and its number is lower than those of the new writer's.
 
 use crate::error::Error;
 use crate::id::Id;
 use crate::repository::Repository;
 use serde::{Deserialize, Serialize};
 
-/// An object here has the name of a snapshot that came too late.
-pub(crate) const VOID: &str = "isthmus/void";
-/// The heads before its own that a takeover examines. Deletions and failed takeovers may have followed an unfinished backup's.
-const EXAMINED_HEADS: u64 = 16;
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// A claim is repeated only if another one succeeded meanwhile.
 const CLAIMS_MAX: usize = 100;
@@ -38,33 +33,13 @@ pub struct Writer {
 struct Head {
     set: String,
     writer: Writer,
-    #[serde(default)]
-    snapshot: Option<Id>,
 }
 
 impl Repository {
     /// Makes `writer` the set's writer. The previous one gets [`Error::Collision`] from now on.
     pub async fn take_over(&self, set: &str, writer: &Writer) -> Result<(), Error> {
-        let ours = self.write_head(set, writer, true, |_| None).await?;
-        let present = self.store.list_ids("snapshots").await?;
-        for number in ours.saturating_sub(EXAMINED_HEADS).max(1)..ours {
-            let head = match self
-                .load::<Head>(self.head_path(set, number), FILE_BYTES_MAX)
-                .await
-            {
-                Err(Error::Unreadable { .. }) => None,
-                head => head?,
-            };
-            let snapshot = head
-                .filter(|it| it.writer.token != writer.token)
-                .and_then(|it| it.snapshot);
-            if let Some(id) = snapshot.filter(|it| !present.contains(it)) {
-                self.store
-                    .put(&format!("{VOID}/{id}"), "void".into())
-                    .await?;
-            }
-        }
-        Ok(())
+        self.check_conditions().await?;
+        self.write_head(set, writer, true).await.map(drop)
     }
 
     /// The set's writer; none if the set was never written.
@@ -77,14 +52,9 @@ impl Repository {
         expect_writer(set, writer, self.set_writer(set).await?)
     }
 
-    /// Writes the next head, unless the set has another writer. `snapshot` gives the id of the snapshot for a head's number.
-    pub(crate) async fn claim(
-        &self,
-        set: &str,
-        writer: &Writer,
-        snapshot: impl FnMut(u64) -> Option<Id>,
-    ) -> Result<u64, Error> {
-        self.write_head(set, writer, false, snapshot).await
+    /// Writes the next head, unless the set has another writer. Returns its number.
+    pub(crate) async fn claim(&self, set: &str, writer: &Writer) -> Result<u64, Error> {
+        self.write_head(set, writer, false).await
     }
 
     async fn write_head(
@@ -92,7 +62,6 @@ impl Repository {
         set: &str,
         writer: &Writer,
         is_takeover: bool,
-        mut snapshot: impl FnMut(u64) -> Option<Id>,
     ) -> Result<u64, Error> {
         let mut last = self.last_head(set).await?;
         for _ in 0..CLAIMS_MAX {
@@ -103,7 +72,6 @@ impl Repository {
             let head = self.encode(&Head {
                 set: set.into(),
                 writer: writer.clone(),
-                snapshot: snapshot(last),
             });
             if self.store.create(&self.head_path(set, last), head).await? {
                 return Ok(last);

@@ -1,39 +1,45 @@
 //! Where each blob is. Every operation builds its own index from the files that the store lists at that moment.
 
 pub(crate) mod file;
+mod headers;
+mod loading;
+mod reader;
 mod table;
 
-use crate::cache::Cache;
 use crate::error::Error;
 use crate::id::Id;
+use crate::lock::Lock;
+use crate::marks::DAMAGED;
 use crate::meter::Meter;
 use crate::pack::{Blob, Kind, Pack};
 use crate::repository::Repository;
-use crate::task::blocking;
-use bytes::Bytes;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesOrdered;
-use std::collections::HashMap;
-use std::sync::Arc;
-use table::{Table, TableBuilder};
+use crate::store::listed::Listed;
+use reader::PackReader;
 
-/// An object here has the name of a pack or an index file that was found damaged.
-pub(crate) const DAMAGED: &str = "isthmus/damaged";
-/// Loading starts again if a prune replaces index files meanwhile.
-const LOADS_MAX: usize = 10;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use table::Table;
 
 pub(crate) struct Index {
     table: Table,
-    /// The indexed packs, by their numbers.
+    /// By their numbers.
     pub packs: Vec<PackState>,
-    /// Packs that no index file names, with their sizes.
-    pub unindexed: Vec<(Id, u64)>,
-    /// All index files, sorted.
-    pub files: Vec<Id>,
+    /// Where the lists of their blobs came from.
+    pub sources: Vec<Source>,
     /// The index files that had to be left out.
     pub unreadable: Vec<(Id, Error)>,
+    /// Packs that no index file names, and whose headers can't be read.
+    pub headless: Vec<Listed>,
     /// The names in [`DAMAGED`], sorted.
     pub marked: Vec<Id>,
+    pub reader: PackReader,
+    has_used_headers: AtomicBool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Source {
+    File(Listed),
+    /// That of a pack whose index file is lost, or not written yet.
+    Header(Listed),
 }
 
 #[derive(Clone, Copy)]
@@ -43,6 +49,8 @@ pub(crate) struct PackState {
     pub bytes: Option<u64>,
     /// It exists, is not too short, and is not marked as damaged.
     pub is_sound: bool,
+    /// Whether an index file names it. restic finds only those.
+    pub is_indexed: bool,
 }
 
 /// One copy of a blob.
@@ -51,154 +59,143 @@ pub(crate) struct Place {
     pub blob: Blob,
     pub pack: PackState,
     pub pack_number: u32,
-}
-
-#[derive(Default)]
-struct Builder {
-    table: TableBuilder,
-    numbers: HashMap<Id, u32>,
-    /// Each pack with the size that it needs.
-    packs: Vec<(Id, u64)>,
+    /// Unique, and below [`Index::place_count`].
+    pub number: usize,
 }
 
 impl Index {
-    pub async fn load(repository: &Repository, meter: &Meter) -> Result<Arc<Self>, Error> {
-        Self::build(repository, meter, true).await
-    }
-
-    /// Reads every index file from the store.
-    pub async fn load_uncached(repository: &Repository, meter: &Meter) -> Result<Arc<Self>, Error> {
-        Self::build(repository, meter, false).await
-    }
-
-    /// The copies of a blob, those in sound packs first.
+    /// The copies of a blob that a snapshot needs, best first.
     pub fn places(&self, id: Id, kind: Kind) -> Result<Vec<Place>, Error> {
-        let place = |(blob, pack_number)| Place {
-            blob,
-            pack: self.packs[pack_number as usize],
-            pack_number,
-        };
-        let mut places: Vec<Place> = self.table.find(id, kind)?.into_iter().map(place).collect();
-        places.sort_by_key(|it| !it.pack.is_sound);
+        let places = self.find(id, kind)?;
+        if places.first().is_some_and(|it| !it.pack.is_indexed) {
+            self.has_used_headers.store(true, Relaxed);
+        }
         Ok(places)
     }
 
-    /// Whether a new backup may refer to the data blob.
-    pub fn can_reuse(&self, id: Id) -> Result<bool, Error> {
-        Ok(self
-            .places(id, Kind::Data)?
-            .iter()
-            .any(|it| it.pack.is_sound))
+    pub fn place_count(&self) -> usize {
+        self.table.records
+    }
+
+    /// Whether a new backup may refer to the blob.
+    pub fn can_reuse(&self, id: Id, kind: Kind) -> Result<bool, Error> {
+        Ok(self.find(id, kind)?.first().is_some_and(Place::is_reusable))
+    }
+
+    /// Reads one of the `sources` again, usually from the cache.
+    pub async fn packs_in(
+        &self,
+        repository: &Repository,
+        source: Source,
+    ) -> Result<Vec<Pack>, Error> {
+        let packs = match source {
+            Source::File(it) => file::read(repository, it, true).await?,
+            Source::Header(it) => headers::read(repository, &self.reader, it)
+                .await?
+                .map(|it| vec![it]),
+        };
+        packs.ok_or(Error::LockLost)
     }
 
     /// Whether an index file has gone since loading, as happens in a prune.
     pub async fn is_outdated(&self, repository: &Repository) -> Result<bool, Error> {
         let now = repository.store.list_ids(file::FOLDER).await?;
-        Ok(self.files.iter().any(|id| now.binary_search(id).is_err()))
-    }
-
-    async fn build(
-        repository: &Repository,
-        meter: &Meter,
-        use_cache: bool,
-    ) -> Result<Arc<Self>, Error> {
-        for _ in 0..LOADS_MAX {
-            if let Some(index) = Self::try_build(repository, meter, use_cache).await? {
-                return Ok(Arc::new(index));
-            }
-        }
-        Err(Error::LockLost)
-    }
-
-    async fn try_build(
-        repository: &Repository,
-        meter: &Meter,
-        use_cache: bool,
-    ) -> Result<Option<Self>, Error> {
-        let marked = repository.store.list_ids(DAMAGED).await?;
-        let listed = repository.store.list(file::FOLDER).await?;
-        let mut listed: Vec<_> = listed
+        Ok(self
+            .sources
             .iter()
-            .filter_map(|it| Some((Id::parse(&it.name)?, it.bytes)))
-            .collect();
-        listed.sort_unstable();
-        let (mut builder, mut unreadable) = (Builder::default(), Vec::new());
-        let (mut reads, mut waiting, mut reading_bytes) = (FuturesOrdered::new(), listed.iter(), 0);
-        loop {
-            // Many small files are read at once, large ones alone.
-            while reads.len() < 4 && reading_bytes < 2 << 20 {
-                let Some(&(id, bytes)) = waiting.next() else {
-                    break;
-                };
-                let read = file::read(
-                    repository,
-                    id,
-                    use_cache && marked.binary_search(&id).is_err(),
-                );
-                reads.push_back(async move { (id, bytes, read.await) });
-                reading_bytes += bytes;
-            }
-            let Some((id, bytes, read)) = reads.next().await else {
-                break;
-            };
-            reading_bytes -= bytes;
-            meter.tick();
-            match read {
-                Ok(Some(packs)) => {
-                    let cache = repository.cache.clone();
-                    builder = blocking(move || builder.add(&cache, packs)).await?;
-                }
-                Ok(None) => return Ok(None),
-                Err(error @ Error::Unreadable { .. }) => unreadable.push((id, error)),
-                Err(error) => return Err(error),
+            .any(|it| matches!(it, Source::File(it) if now.binary_search(&it.id).is_err())))
+    }
+
+    /// Whether the index files have lacked a blob that a snapshot needs.
+    pub fn needs_repair(&self) -> bool {
+        self.has_used_headers.load(Relaxed)
+    }
+
+    /// Indexes the packs that no index file names, and returns their number.
+    pub async fn repair(
+        &self,
+        repository: &Repository,
+        lock: &Lock,
+        meter: &Meter,
+    ) -> Result<u64, Error> {
+        let mut headers = self.sources.clone();
+        headers.retain(|it| matches!(it, Source::Header(_)));
+        let mut writer = file::Writer::new(repository, lock, meter);
+        for &source in &headers {
+            for pack in self.packs_in(repository, source).await? {
+                writer.add(pack).await?;
             }
         }
-        // Packs are listed after the index, because they are written before it.
-        let stored = repository.store.list("data").await?;
-        meter.tick();
-        let (cache, files) = (
-            repository.cache.clone(),
-            Vec::from_iter(listed.iter().map(|it| it.0)),
+        writer.flush().await?;
+        tracing::warn!(
+            repository = repository.id(),
+            packs = headers.len(),
+            "rebuilt a repository's index from its packs"
         );
-        blocking(move || {
-            cache.retain(file::FOLDER, &files);
-            let missing = |it: &(Id, u64)| PackState {
-                id: it.0,
-                bytes: None,
-                is_sound: false,
-            };
-            let (mut packs, mut unindexed) = (
-                Vec::from_iter(builder.packs.iter().map(missing)),
-                Vec::new(),
-            );
-            for (id, bytes) in stored
-                .iter()
-                .filter_map(|it| Some((Id::parse(&it.name)?, it.bytes)))
+        Ok(headers.len() as u64)
+    }
+
+    /// After a repair, deletes the unreadable index files. Returns false if one stays, as it does if it may describe a pack without a header.
+    pub async fn delete_unreadable(&self, repository: &Repository) -> Result<bool, Error> {
+        for (id, _) in &self.unreadable {
+            if !self.headless.is_empty() {
+                return Ok(false);
+            }
+            match repository
+                .store
+                .delete(&format!("{}/{id}", file::FOLDER))
+                .await
             {
-                match builder.numbers.get(&id).map(|it| *it as usize) {
-                    Some(number) => {
-                        let is_sound =
-                            bytes >= builder.packs[number].1 && marked.binary_search(&id).is_err();
-                        packs[number] = PackState {
-                            id,
-                            bytes: Some(bytes),
-                            is_sound,
-                        };
-                    }
-                    None => unindexed.push((id, bytes)),
+                Err(error) if error.forbids_writing() => return Ok(false),
+                deleted => deleted?,
+            }
+        }
+        Ok(true)
+    }
+
+    /// Tells the meter of the damage that loading and reading have met, and marks the packs that were read in vain.
+    pub async fn report_damage(&self, repository: &Repository, meter: &Meter) -> Result<(), Error> {
+        let (bad, is_new) = (self.reader.bad_packs(), |id: &Id| {
+            self.marked.binary_search(id).is_err()
+        });
+        let unsound = self.packs.iter().filter(|it| !it.is_sound).map(|it| it.id);
+        let pack = bad
+            .iter()
+            .copied()
+            .chain(unsound)
+            .min_by_key(|it| !is_new(it));
+        // Without a lock, a prune may have taken the packs.
+        if let Some(pack) = pack
+            && !self.is_outdated(repository).await?
+        {
+            meter.note_damage(self.reader.describe(pack), is_new(&pack));
+            for pack in bad {
+                if is_new(&pack) {
+                    repository.mark(DAMAGED, pack).await?;
                 }
             }
-            let table = builder.table.finish(&cache)?;
-            Ok(Some(Self {
-                table,
-                packs,
-                unindexed,
-                files,
-                unreadable,
-                marked,
-            }))
-        })
-        .await
+        }
+        for (id, _) in &self.unreadable {
+            meter.note_damage(
+                format!("index file {id:.8} is unreadable; a check rebuilds it"),
+                is_new(id),
+            );
+        }
+        Ok(())
+    }
+
+    fn find(&self, id: Id, kind: Kind) -> Result<Vec<Place>, Error> {
+        let place = |(blob, pack_number, number)| Place {
+            blob,
+            pack: self.packs[pack_number as usize],
+            pack_number,
+            number,
+        };
+        let mut places = Vec::from_iter(self.table.find(id, kind)?.into_iter().map(place));
+        // Indexed packs have the lower numbers.
+        places.sort_by_key(|it| (!it.pack.is_sound, it.pack_number, it.blob.offset));
+        places.dedup_by_key(|it| (it.pack_number, it.blob.offset));
+        Ok(places)
     }
 }
 
@@ -209,35 +206,8 @@ impl Place {
             .bytes
             .is_some_and(|bytes| self.blob.range().end <= bytes)
     }
-}
 
-impl Builder {
-    fn add(mut self, cache: &Cache, packs: Vec<Pack>) -> Result<Self, Error> {
-        const PACKS_MAX: usize = 2_000_000;
-        for pack in packs {
-            let number = *self.numbers.entry(pack.id).or_insert_with(|| {
-                self.packs.push((pack.id, pack.bytes()));
-                self.packs.len() as u32 - 1
-            });
-            if self.packs.len() > PACKS_MAX {
-                return Err(Error::unreadable("the index", "it names too many packs"));
-            }
-            for blob in pack.blobs {
-                self.table.add(cache, blob, number)?;
-            }
-        }
-        Ok(self)
-    }
-}
-
-/// Keeps later backups on all nodes from relying on a damaged file. A read-only store can't have later backups.
-pub(crate) async fn mark_damaged(repository: &Repository, id: Id) -> Result<(), Error> {
-    match repository
-        .store
-        .put(&format!("{DAMAGED}/{id}"), Bytes::from_static(b"damaged"))
-        .await
-    {
-        Err(Error::ReadOnly(_) | Error::Refused(_)) => Ok(()),
-        written => written,
+    pub fn is_reusable(&self) -> bool {
+        self.pack.is_sound && self.pack.is_indexed
     }
 }

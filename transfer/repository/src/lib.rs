@@ -7,8 +7,8 @@
 //! * No byte is restored before its blob's MAC and hash have been verified.
 //! * Lists that grow with a volume or with the number of blobs are in files, not in memory.
 //!
-//! Reading order: `object`, `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `snapshot`);
-//! `lock`, `heads`, `staging`; the operations (`backup`, `restore`, `files`, `check`, `prune`).
+//! Reading order: `object`, `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `segments`, `snapshot`);
+//! `lock`, `heads`, `marks`, `receipts`, `staging`; the operations (`listing`, `backup`, `restore`, `files`, `check`, `forget`, `prune`).
 
 mod access;
 mod backup;
@@ -18,18 +18,23 @@ mod chunks;
 mod creation;
 mod error;
 mod files;
+mod forget;
 mod heads;
 mod id;
 mod index;
+mod listing;
 mod lock;
+mod marks;
 mod meter;
 mod object;
 mod pack;
 mod probe;
 mod prune;
+mod receipts;
 mod repository;
 mod reserve;
 mod restore;
+mod segments;
 mod snapshot;
 mod staging;
 mod store;
@@ -41,11 +46,12 @@ pub use backup::request::{BackupRequest, BackupVolume, Parent};
 pub use check::{CheckReport, Damage};
 pub use error::{Error, ranges_in_words};
 pub use heads::{Set, Writer};
-pub use meter::Meter;
+pub use listing::Listing;
+pub use meter::{DamageSeen, Meter};
 pub use object::{Object, ObjectStore, Part};
 pub use probe::{Sighting, sees_probe};
 pub use prune::PruneReport;
 pub use repository::{LockOwner, Repository};
-pub use restore::RestoreRequest;
-pub use snapshot::{Backup, Listing};
+pub use restore::{RestoreRequest, Restorer};
+pub use snapshot::Backup;
 pub use staging::FILE_LIMITS;

@@ -113,8 +113,9 @@ impl Held {
             let locks = self.repository.store.list("locks").await?;
             let now_ms = modified_ms(&locks, ours).ok_or(Error::LockLost)?;
             let mut is_complete = true;
+            // An empty file is a failed upload, or a released lock. restic ignores those too.
             for lock in &locks {
-                if Id::parse(&lock.name).is_some_and(|id| id != ours) {
+                if Id::parse(&lock.name).is_some_and(|id| id != ours) && lock.bytes > 0 {
                     is_complete &= self.examine(lock, now_ms).await?;
                 }
             }
@@ -131,7 +132,7 @@ impl Held {
         let (store, path) = (&self.repository.store, format!("locks/{}", lock.name));
         if now_ms.saturating_sub(lock.modified_ms) > STALE_MS {
             // If its holder still lives, it learns of the loss this way.
-            return store.delete(&path).await.map(|()| true);
+            return store.discard(&path).await.map(|()| true);
         }
         let theirs = match self
             .repository
@@ -140,8 +141,6 @@ impl Held {
         {
             Ok(Some(theirs)) => theirs,
             Ok(None) => return Ok(false),
-            // A failed upload. restic ignores these too.
-            Err(Error::Unreadable { .. }) if lock.bytes == 0 => return Ok(true),
             Err(Error::Unreadable { .. }) => LockFile {
                 exclusive: true,
                 isthmus_owner: Some(format!("the unreadable file {path}")),
@@ -154,7 +153,7 @@ impl Held {
             let is_earlier_attempt =
                 us.name == *them && (conflicts || theirs.hostname != hostname());
             if is_earlier_attempt || (us.is_finished)(them) {
-                return store.delete(&path).await.map(|()| true);
+                return store.discard(&path).await.map(|()| true);
             }
         }
         if !conflicts {
@@ -181,7 +180,10 @@ impl Held {
         state.current = times.map(|_| new);
         let (_, now_ms) = times.ok_or(Error::LockLost)?;
         for id in state.written.clone().into_iter().filter(|id| *id != new) {
-            self.repository.store.delete(&format!("locks/{id}")).await?;
+            self.repository
+                .store
+                .discard(&format!("locks/{id}"))
+                .await?;
         }
         state.written = vec![new];
         Ok(now_ms)
@@ -232,7 +234,7 @@ async fn remove(repository: Repository, files: Vec<Id>) {
     const PAUSE: Duration = Duration::from_secs(2);
     let mut tries = STALE_MS as u64 / 1000 / PAUSE.as_secs();
     for id in files {
-        while let Err(error) = repository.store.delete(&format!("locks/{id}")).await {
+        while let Err(error) = repository.store.discard(&format!("locks/{id}")).await {
             tracing::debug!(%error, "can't remove a lock from a repository");
             if tries == 0 || !error.is_transient() {
                 break;
@@ -244,6 +246,8 @@ async fn remove(repository: Repository, files: Vec<Id>) {
 }
 
 fn modified_ms(locks: &[Object], id: Id) -> Option<i64> {
-    let lock = locks.iter().find(|it| Id::parse(&it.name) == Some(id));
+    let lock = locks
+        .iter()
+        .find(|it| Id::parse(&it.name) == Some(id) && it.bytes > 0);
     lock.map(|it| it.modified_ms)
 }

@@ -20,6 +20,16 @@ pub struct Meter {
     pub bytes_per_second_max: AtomicU64,
     /// When the bytes admitted so far are paid for.
     paid_at: Mutex<Option<Instant>>,
+    damage: Mutex<Option<DamageSeen>>,
+}
+
+/// Damage that an operation has met, even if it has succeeded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DamageSeen {
+    /// For people.
+    pub text: String,
+    /// False if the repository had a mark of it already.
+    pub is_new: bool,
 }
 
 impl Meter {
@@ -28,6 +38,19 @@ impl Meter {
         Self {
             bytes_per_second_max: bytes_per_second_max.unwrap_or(0).into(),
             ..Self::default()
+        }
+    }
+
+    /// The first new damage that was met, or else the first known one.
+    pub fn damage(&self) -> Option<DamageSeen> {
+        self.damage.lock().clone()
+    }
+
+    /// Records damage.
+    pub fn note_damage(&self, text: String, is_new: bool) {
+        let mut damage = self.damage.lock();
+        if damage.as_ref().is_none_or(|it| is_new && !it.is_new) {
+            *damage = Some(DamageSeen { text, is_new });
         }
     }
 

@@ -12,6 +12,10 @@ pub(crate) const BLOB_BYTES_MAX: u32 = 16 << 20;
 /// This level gives up on incompressible data almost at the speed of copying.
 pub(crate) const COMPRESSION_LEVEL: i32 = 1;
 
+/// Smaller than restic's 16 MiB, so that a prune can delete more packs whole.
+const PACK_BYTES: usize = 8 << 20;
+const PACK_BLOBS_MAX: usize = 8192;
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Kind {
@@ -32,7 +36,7 @@ pub(crate) struct Blob {
     pub uncompressed_length: u32,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Pack {
     pub id: Id,
     pub blobs: Vec<Blob>,
@@ -42,6 +46,47 @@ pub(crate) struct Pack {
 pub(crate) struct Sealed {
     pub blob: Blob,
     pub data: Vec<u8>,
+}
+
+/// A pack that is being filled.
+#[derive(Default)]
+pub(crate) struct OpenPack {
+    data: Vec<u8>,
+    blobs: Vec<Blob>,
+}
+
+impl OpenPack {
+    pub fn is_empty(&self) -> bool {
+        self.blobs.is_empty()
+    }
+
+    pub fn has_room_for(&self, sealed: &Sealed) -> bool {
+        self.data.len() + sealed.data.len() <= PACK_BYTES && self.blobs.len() < PACK_BLOBS_MAX
+    }
+
+    pub fn add(&mut self, sealed: &Sealed) {
+        if self.is_empty() {
+            self.data.reserve(PACK_BYTES + (64 << 10));
+        }
+        self.blobs.push(Blob {
+            offset: self.data.len() as u32,
+            ..sealed.blob
+        });
+        self.data.extend_from_slice(&sealed.data);
+    }
+
+    /// Returns the pack and its file. Blocks.
+    pub fn close(self, key: &Key) -> (Pack, Vec<u8>) {
+        let Self { mut data, blobs } = self;
+        data.extend(trailer(key, &blobs));
+        (
+            Pack {
+                id: Id::of(&data),
+                blobs,
+            },
+            data,
+        )
+    }
 }
 
 pub(crate) fn path(pack: Id) -> String {
@@ -144,6 +189,37 @@ pub(crate) fn trailer(key: &Key, blobs: &[Blob]) -> Vec<u8> {
     let mut trailer = key.seal(&header);
     trailer.extend((trailer.len() as u32).to_le_bytes());
     trailer
+}
+
+/// The blobs that a pack's header lists. None if it is damaged.
+pub(crate) fn parse_header(key: &Key, sealed: &[u8]) -> Option<Vec<Blob>> {
+    fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
+        rest.split_off(..N)?.try_into().ok()
+    }
+    let header = key.open(sealed)?;
+    let (mut rest, mut blobs, mut offset) = (&header[..], Vec::new(), 0);
+    while let Some([form]) = take(&mut rest) {
+        let length = u32::from_le_bytes(take(&mut rest)?);
+        let uncompressed_length = match form {
+            0 | 1 => 0,
+            2 | 3 => u32::from_le_bytes(take(&mut rest)?),
+            _ => return None,
+        };
+        let kind = if form & 1 == 0 {
+            Kind::Data
+        } else {
+            Kind::Tree
+        };
+        blobs.push(Blob {
+            id: Id(take(&mut rest)?),
+            kind,
+            offset,
+            length,
+            uncompressed_length,
+        });
+        offset = offset.checked_add(length)?;
+    }
+    Some(blobs)
 }
 
 /// None unless it saves 3 %.

@@ -1,24 +1,34 @@
-//! Deletes the packs that no snapshot needs. Packs that are partly used are left to `restic prune`.
+//! Deletes the packs that no snapshot needs, and rewrites those that are partly used.
 
+mod repack;
+mod usage;
+
+use crate::access::require;
 use crate::backup::notes;
+use crate::check::packs::verify;
 use crate::error::Error;
 use crate::id::Id;
+use crate::index::Index;
 use crate::index::file::{self, BLOBS_MAX};
-use crate::index::{DAMAGED, Index};
 use crate::lock::Lock;
+use crate::marks::DAMAGED;
 use crate::meter::Meter;
-use crate::pack::{self, Kind, Pack};
+use crate::pack::{self, Pack};
 use crate::probe::PROBES;
 use crate::repository::Repository;
-use crate::snapshot;
 use crate::store::UNFINISHED;
-use crate::task::blocking;
-use crate::tree::reader::{self, Walk};
 use futures_util::future::try_join_all;
-use std::collections::HashSet;
-use std::mem::take;
+use repack::Repacker;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
+use usage::Usage;
 
+/// A survey is repeated after it has rebuilt the index, or found damage.
+const SURVEYS_MAX: usize = 5;
+/// A round of repacking writes about as much as the prune has freed so far, within these bounds. So it also works in a full store.
+const ROUND_BYTES: (u64, u64) = (4 << 20, 16 << 30);
+/// Bounds a round's memory.
+const ROUND_BLOBS_MAX: usize = 1 << 20;
 /// Notes, probes and unfinished files of this age are abandoned.
 const LEFTOVER_AGE_MS: i64 = 24 * 3_600_000;
 /// The lock is confirmed again after that many deletions.
@@ -29,17 +39,27 @@ const DELETIONS_MAX: usize = 256;
 pub struct PruneReport {
     /// The number of packs that were deleted.
     pub deleted_packs: u64,
-    /// Their size.
+    /// Their size, less that of the new packs.
     pub freed_bytes: u64,
     /// The number of packs that remain.
     pub kept_packs: u64,
     /// Their size.
     pub kept_bytes: u64,
+    /// The number of deleted packs whose used blobs were copied into new ones.
+    pub repacked_packs: u64,
+    /// Whether repacking stopped for lack of space.
+    pub is_cut_short: bool,
+    /// The number of backups whose files are missing, and whose data was kept in case they return.
+    pub spared_backups: u64,
 }
 
 impl Repository {
-    /// Deletes unused packs under an exclusive lock. Deletes nothing if a snapshot, a tree or an index file is unreadable.
+    /// Deletes unused data under an exclusive lock. Deletes nothing if a snapshot or a tree is unreadable.
     pub async fn prune(&self, meter: &Meter) -> Result<PruneReport, Error> {
+        require(
+            self.can_delete().await?,
+            "the store's keys may not delete. Prune with keys that may, here or with `restic prune`",
+        )?;
         self.with_reserve(|| self.try_prune(meter)).await
     }
 
@@ -66,42 +86,43 @@ struct Run<'a> {
 
 impl Run<'_> {
     async fn run(&self) -> Result<PruneReport, Error> {
-        let index = Index::load_uncached(self.repository, self.meter).await?;
-        if let Some((_, error)) = index.unreadable.first() {
-            return Err(error.clone());
-        }
-        self.repository.delete_void().await?;
-        let used = self.used_packs(&index).await?;
-        let (mut report, mut kept, mut doomed) = (
-            PruneReport::default(),
-            HashSet::new(),
-            index.unindexed.clone(),
+        let (index, usage) = self.survey().await?;
+        let mut report = PruneReport {
+            spared_backups: usage.spared_backups,
+            ..PruneReport::default()
+        };
+        let (mut unindexed, mut unused) = (
+            BTreeMap::from_iter(index.headless.iter().map(|it| (it.id, it.bytes))),
+            BTreeMap::new(),
         );
-        for (pack, is_used) in index.packs.iter().zip(used) {
-            if is_used {
-                kept.insert(pack.id);
-                report.kept_packs += 1;
-                report.kept_bytes = report.kept_bytes.saturating_add(pack.bytes.unwrap_or(0));
-            } else {
-                doomed.extend(pack.bytes.map(|bytes| (pack.id, bytes)));
+        let mut kept = HashSet::new();
+        for (pack, used_bytes) in index.packs.iter().zip(&usage.used_bytes) {
+            let bytes = pack.bytes.unwrap_or(0);
+            match (used_bytes, pack.is_indexed) {
+                (0, false) => _ = unindexed.insert(pack.id, bytes),
+                (0, true) => _ = unused.insert(pack.id, bytes),
+                _ => {
+                    kept.insert(pack.id);
+                    report.kept_packs += 1;
+                    report.kept_bytes = report.kept_bytes.saturating_add(bytes);
+                }
             }
         }
-        report.deleted_packs = doomed.len() as u64;
-        report.freed_bytes = doomed.iter().map(|it| it.1).fold(0, u64::saturating_add);
-        self.meter.planned(report.freed_bytes);
-        let path = |(id, bytes): &(Id, u64)| (pack::path(*id), *bytes);
-        let (unindexed, indexed) = doomed.split_at(index.unindexed.len());
+        let sparse = usage.sparse_packs(&index);
+        let sizes = sparse
+            .iter()
+            .filter_map(|it| index.packs[*it as usize].bytes);
+        self.meter.planned(
+            sizes
+                .chain(unindexed.values().chain(unused.values()).copied())
+                .fold(0, u64::saturating_add),
+        );
         // These make room for the new index.
-        self.delete(unindexed.iter().map(path).collect()).await?;
-        let replaced = self.rewrite_index(&index, &kept).await?;
-        self.delete(
-            replaced
-                .iter()
-                .map(|id| (format!("{}/{id}", file::FOLDER), 0))
-                .collect(),
-        )
-        .await?;
-        self.delete(indexed.iter().map(path).collect()).await?;
+        self.delete_packs(&unindexed, &mut report).await?;
+        self.unindex(&unused).await?;
+        self.delete_packs(&unused, &mut report).await?;
+        self.repack(&index, &Arc::new(usage), sparse, &mut report)
+            .await?;
         let marks = index.marked.iter().filter(|id| !kept.contains(id));
         let mut leftovers = Vec::from_iter(marks.map(|id| (format!("{DAMAGED}/{id}"), 0)));
         let now_ms = self.lock.confirm().await?;
@@ -115,43 +136,136 @@ impl Run<'_> {
         Ok(report)
     }
 
-    /// For each pack, whether any snapshot needs it.
-    async fn used_packs(&self, index: &Arc<Index>) -> Result<Vec<bool>, Error> {
-        let (mut walk, mut used) = (Walk::default(), vec![false; index.packs.len()]);
-        for id in self.repository.store.list_ids(snapshot::FOLDER).await? {
-            // Nobody may remove a snapshot under our lock, and `restic tag` would have written another.
-            walk.add(&[self
-                .repository
-                .read_snapshot(id)
-                .await?
-                .ok_or(Error::LockLost)?
-                .tree])?;
-            self.meter.tick();
-        }
-        while let Some(id) = walk.pop() {
-            let (tree, index) = (
-                reader::read(self.repository, index, id, self.meter).await?,
-                index.clone(),
-            );
-            walk.add(&tree.subtrees)?;
-            let marked = blocking(move || {
-                mark_used(&index, id, Kind::Tree, &mut used)?;
-                let mut previous = None;
-                for item in tree.content.iter_from(0) {
-                    let (_, id) = item?;
-                    if previous.replace(id) != Some(id) {
-                        mark_used(&index, id, Kind::Data, &mut used)?;
-                    }
+    async fn survey(&self) -> Result<(Arc<Index>, Usage), Error> {
+        let Self {
+            repository,
+            lock,
+            meter,
+        } = *self;
+        for _ in 0..SURVEYS_MAX {
+            let index = Index::load_uncached(repository, meter).await?;
+            let usage = match Usage::survey(repository, &index, lock.confirm().await?, meter).await
+            {
+                Err(error @ Error::Unreadable { .. }) => {
+                    index.report_damage(repository, meter).await?;
+                    return Err(error);
                 }
-                Ok(used)
-            });
-            used = marked.await?;
+                usage => usage?,
+            };
+            if index.needs_repair() || !index.unreadable.is_empty() {
+                index.repair(repository, lock, meter).await?;
+                if !index.delete_unreadable(repository).await? {
+                    return Err(index.unreadable[0].1.clone());
+                }
+            } else if self.verify_last_copies(&index, &usage).await? {
+                if let Some((pack, _)) = index
+                    .packs
+                    .iter()
+                    .zip(&usage.used_bytes)
+                    .find(|(it, used)| !it.is_sound && **used > 0)
+                {
+                    meter.note_damage(index.reader.describe(pack.id), false);
+                }
+                return Ok((index, usage));
+            } else {
+                index.report_damage(repository, meter).await?;
+            }
         }
-        Ok(used)
+        Err(Error::LockLost)
     }
 
-    /// Writes index files without the unused packs, and returns the files that they replace. Small files are merged.
-    async fn rewrite_index(&self, index: &Index, kept: &HashSet<Id>) -> Result<Vec<Id>, Error> {
+    /// Reads the packs whose blobs are about to lose their spare copies. Returns whether all are intact.
+    async fn verify_last_copies(&self, index: &Index, usage: &Usage) -> Result<bool, Error> {
+        let sparse = usage.sparse_packs(index);
+        let relied_on = usage
+            .spares
+            .iter()
+            .filter(|(_, spare)| usage.used_bytes[*spare as usize] == 0 || sparse.contains(spare));
+        let mut sizes = BTreeMap::from_iter(
+            relied_on
+                .map(|it| index.packs[it.0 as usize])
+                .map(|it| (it.id, it.bytes.unwrap_or(0))),
+        );
+        let (mut sources, mut is_intact) = (index.sources.iter(), true);
+        while !sizes.is_empty()
+            && let Some(&source) = sources.next()
+        {
+            for pack in index.packs_in(self.repository, source).await? {
+                if let Some(bytes) = sizes.remove(&pack.id) {
+                    is_intact &= verify(self.repository, index, pack, bytes, self.meter)
+                        .await?
+                        .is_intact;
+                }
+            }
+        }
+        Ok(is_intact)
+    }
+
+    async fn repack(
+        &self,
+        index: &Arc<Index>,
+        usage: &Arc<Usage>,
+        mut sparse: BTreeSet<u32>,
+        report: &mut PruneReport,
+    ) -> Result<(), Error> {
+        let Self {
+            repository,
+            lock,
+            meter,
+        } = *self;
+        while !sparse.is_empty() {
+            let (mut repacker, mut drained) = (Repacker::new(repository, meter), BTreeMap::new());
+            let mut budget = report.freed_bytes.clamp(ROUND_BYTES.0, ROUND_BYTES.1);
+            let copied = async {
+                while budget > 0
+                    && repacker
+                        .written
+                        .iter()
+                        .map(|it| it.blobs.len())
+                        .sum::<usize>()
+                        < ROUND_BLOBS_MAX
+                    && let Some(number) = sparse.pop_first()
+                {
+                    let pack = index.packs[number as usize];
+                    if repacker.drain(index, usage, number).await? {
+                        drained.insert(pack.id, pack.bytes.unwrap_or(0));
+                        budget = budget.saturating_sub(usage.used_bytes[number as usize]);
+                    } else {
+                        meter.note_damage(index.reader.describe(pack.id), true);
+                        repository.mark(DAMAGED, pack.id).await?;
+                    }
+                }
+                repacker.flush().await
+            };
+            match copied.await {
+                Err(Error::Full(_)) => {
+                    report.is_cut_short = true;
+                    for pack in repacker.written {
+                        repository.store.delete(&pack::path(pack.id)).await?;
+                    }
+                    return Ok(());
+                }
+                copied => copied?,
+            }
+            let (mut writer, mut new_bytes) = (file::Writer::new(repository, lock, meter), 0);
+            for pack in repacker.written {
+                (report.kept_packs, new_bytes) = (report.kept_packs + 1, new_bytes + pack.bytes());
+                writer.add(pack).await?;
+            }
+            writer.flush().await?;
+            self.unindex(&drained).await?;
+            self.delete_packs(&drained, report).await?;
+            report.repacked_packs += drained.len() as u64;
+            report.kept_packs -= drained.len() as u64;
+            report.kept_bytes =
+                report.kept_bytes.saturating_add(new_bytes) - drained.values().sum::<u64>();
+            report.freed_bytes = report.freed_bytes.saturating_sub(new_bytes);
+        }
+        Ok(())
+    }
+
+    /// Replaces the index files by ones without these packs. Small files are merged.
+    async fn unindex(&self, doomed: &BTreeMap<Id, u64>) -> Result<(), Error> {
         // An interrupted prune leaves packs in two files. Old restic versions may have split a pack over two.
         let key = |pack: &Pack| {
             (
@@ -161,13 +275,16 @@ impl Run<'_> {
             )
         };
         let (mut seen, mut replaced) = (HashSet::new(), Vec::new());
-        let (mut waiting, mut waiting_blobs, mut is_changed) = (Vec::new(), 0, false);
-        for &id in &index.files {
-            let mut packs = file::read(self.repository, id, true)
+        let (mut writer, mut is_changed) = (
+            file::Writer::new(self.repository, self.lock, self.meter),
+            false,
+        );
+        for listed in self.repository.store.list_files(file::FOLDER).await? {
+            let mut packs = file::read(self.repository, listed, true)
                 .await?
                 .ok_or(Error::LockLost)?;
             let count = packs.len();
-            packs.retain(|it| kept.contains(&it.id) && seen.insert(key(it)));
+            packs.retain(|it| !doomed.contains_key(&it.id) && seen.insert(key(it)));
             self.meter.tick();
             if packs.len() == count
                 && packs.iter().map(|it| it.blobs.len()).sum::<usize>() >= BLOBS_MAX / 2
@@ -175,30 +292,36 @@ impl Run<'_> {
                 continue;
             }
             is_changed |= packs.len() < count || !replaced.is_empty();
-            replaced.push(id);
+            replaced.push((format!("{}/{}", file::FOLDER, listed.id), 0));
             for pack in packs {
-                waiting_blobs += pack.blobs.len();
-                waiting.push(pack);
-                if waiting_blobs >= BLOBS_MAX {
-                    self.write_index(take(&mut waiting)).await?;
-                    waiting_blobs = 0;
-                }
+                writer.add(pack).await?;
             }
         }
-        if !is_changed {
-            return Ok(Vec::new());
+        if is_changed {
+            writer.flush().await?;
+            self.delete(replaced).await?;
         }
-        if !waiting.is_empty() {
-            self.write_index(waiting).await?;
-        }
-        Ok(replaced)
+        Ok(())
     }
 
-    async fn write_index(&self, packs: Vec<Pack>) -> Result<(), Error> {
-        self.lock.confirm().await?;
-        self.meter
-            .stored(file::write(self.repository, self.lock, packs).await?.1);
-        Ok(())
+    /// A pack of no bytes may be missing, and does not count.
+    async fn delete_packs(
+        &self,
+        sizes: &BTreeMap<Id, u64>,
+        report: &mut PruneReport,
+    ) -> Result<(), Error> {
+        report.deleted_packs += sizes.values().filter(|it| **it > 0).count() as u64;
+        report.freed_bytes = sizes
+            .values()
+            .copied()
+            .fold(report.freed_bytes, u64::saturating_add);
+        self.delete(
+            sizes
+                .iter()
+                .map(|(id, bytes)| (pack::path(*id), *bytes))
+                .collect(),
+        )
+        .await
     }
 
     /// Deletes objects, each with the bytes to count as done.
@@ -215,23 +338,4 @@ impl Run<'_> {
         }
         Ok(())
     }
-}
-
-/// Keeps every sound copy. A damaged or missing pack is kept only for blobs that have no other.
-fn mark_used(index: &Index, id: Id, kind: Kind, used: &mut [bool]) -> Result<(), Error> {
-    let places = index.places(id, kind)?;
-    // A pack outside the index may hold it, and `restic repair index` would find it there.
-    let best = places.first().ok_or_else(|| {
-        Error::unreadable(
-            format!("blob {id:.8}"),
-            "a snapshot needs it, but it is not in the index",
-        )
-    })?;
-    for place in places
-        .iter()
-        .filter(|it| it.pack.is_sound == best.pack.is_sound)
-    {
-        used[place.pack_number as usize] = true;
-    }
-    Ok(())
 }

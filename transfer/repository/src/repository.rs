@@ -3,8 +3,10 @@
 use crate::cache::Cache;
 use crate::error::Error;
 use crate::id::Id;
+use crate::object::Part;
 use crate::pack::{compress, decompressor};
 use crate::store::Store;
+use crate::store::listed::reread;
 use crate::task::blocking;
 use bytes::Bytes;
 use isthmus_repository_key::Key;
@@ -13,6 +15,7 @@ use serde::de::DeserializeOwned;
 use std::fmt;
 use std::io::Read;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// An open repository. It is cheap to clone, and several tasks may use it at once.
 #[derive(Clone)]
@@ -51,27 +54,25 @@ impl Repository {
     }
 
     pub(crate) fn encode(&self, value: &impl Serialize) -> Bytes {
-        let json = serde_json::to_vec(value).expect("our types have a JSON form");
-        match compress(&json) {
+        self.seal(&serde_json::to_vec(value).expect("our types have a JSON form"))
+    }
+
+    pub(crate) fn seal(&self, json: &[u8]) -> Bytes {
+        match compress(json) {
             Some(packed) => self.key.seal(&[&[COMPRESSED], &packed[..]].concat()).into(),
-            None => self.key.seal(&json).into(),
+            None => self.key.seal(json).into(),
         }
     }
 
-    pub(crate) fn decode<T: DeserializeOwned>(
-        &self,
-        sealed: &[u8],
-        bytes_max: u64,
-    ) -> Result<T, String> {
-        let mut json = self.key.open(sealed).ok_or("its MAC is wrong")?;
-        if let Some((&COMPRESSED, packed)) = json.split_first() {
-            let mut plain = Vec::new();
-            let read =
-                decompressor(packed).and_then(|it| it.take(bytes_max).read_to_end(&mut plain));
-            read.map_err(|error| error.to_string())?;
-            json = plain;
-        }
-        serde_json::from_slice(&json).map_err(|error| error.to_string())
+    pub(crate) fn unseal(&self, sealed: &[u8], bytes_max: u64) -> Result<Vec<u8>, String> {
+        let json = self.key.open(sealed).ok_or("its MAC is wrong")?;
+        let Some((&COMPRESSED, packed)) = json.split_first() else {
+            return Ok(json);
+        };
+        let mut plain = Vec::new();
+        let read = decompressor(packed).and_then(|it| it.take(bytes_max).read_to_end(&mut plain));
+        read.map_err(|error| error.to_string())?;
+        Ok(plain)
     }
 
     /// Reads a file that [`Repository::encode`] or restic wrote. None if it is missing.
@@ -79,7 +80,42 @@ impl Repository {
     where
         T: DeserializeOwned + Send + 'static,
     {
-        let Some(sealed) = self.store.get(&path, bytes_max).await? else {
+        let sealed = self.store.get(&path, bytes_max).await?;
+        self.decode(path, sealed, bytes_max).await
+    }
+
+    /// The same for a file that was listed, and so is asked for again if it is missing or wrong.
+    pub(crate) async fn load_listed<T>(
+        &self,
+        path: String,
+        bytes_max: u64,
+    ) -> Result<Option<T>, Error>
+    where
+        T: DeserializeOwned + Send + 'static,
+    {
+        /// Short enough for a listing that a person waits for.
+        const PATIENCE: Duration = Duration::from_secs(3);
+        let others = ["config".to_owned()];
+        let read = || async {
+            let sealed = self
+                .store
+                .get_listed(&path, Part::Whole { bytes_max }, &others, PATIENCE)
+                .await?;
+            Ok(self.decode(path.clone(), sealed, bytes_max).await)
+        };
+        reread(read, |it| matches!(it, Ok(Some(_)))).await?
+    }
+
+    async fn decode<T>(
+        &self,
+        path: String,
+        sealed: Option<Bytes>,
+        bytes_max: u64,
+    ) -> Result<Option<T>, Error>
+    where
+        T: DeserializeOwned + Send + 'static,
+    {
+        let Some(sealed) = sealed else {
             return Ok(None);
         };
         let this = self.clone();
@@ -91,8 +127,10 @@ impl Repository {
                     "its content does not match its name",
                 ));
             }
-            let decoded = this.decode(&sealed, bytes_max);
-            decoded
+            let json = this
+                .unseal(&sealed, bytes_max)
+                .map_err(|why| Error::unreadable(&path, why))?;
+            serde_json::from_slice(&json)
                 .map(Some)
                 .map_err(|why| Error::unreadable(path, why))
         })

@@ -1,35 +1,39 @@
-//! Restores a volume from a backup, in ascending order.
+//! Restores the volumes of a backup, each in ascending order.
 
 mod batch;
 pub(crate) mod fetch;
 
-use crate::chunks::{BLOCK_BYTES, Grid, IdList, Zeroes, add_range};
+use crate::chunks::{BLOCK_BYTES, Grid, Zeroes, add_range};
 use crate::error::Error;
 use crate::id::Id;
-use crate::index::{self, Index, Place};
+use crate::index::{Index, Place};
 use crate::lock::Lock;
 use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::repository::Repository;
+use crate::segments::Chunks;
+use crate::snapshot::{Backup, Stored};
 use crate::task::blocking;
-use crate::tree;
+use crate::tree::{self, Tree};
 use batch::{Batch, Chunk, Source, Step};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
+use isthmus_runtime::timeout;
 use isthmus_transfer::{Image, Target, VolumeError};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 const BATCH_BYTES: u64 = 4 << 20;
 const BATCHES_MAX: usize = 4;
 /// How often a restore follows prunes that move its blobs.
 const RELOADS_MAX: usize = 20;
+/// A store that takes no writes may be slow to say so.
+const LOCK_WITHIN: Duration = Duration::from_secs(5);
 
 /// A volume to restore.
 pub struct RestoreRequest<'a, I> {
-    /// The backup's id, or a unique start of it.
-    pub backup_id: String,
     /// The volume's name in the backup.
     pub volume: String,
     /// Where to resume: an offset that was passed to [`Target::reached`], or zero.
@@ -40,63 +44,140 @@ pub struct RestoreRequest<'a, I> {
     pub accept_damage: bool,
 }
 
+/// An open backup. Its index and its tree are read once, for all its volumes.
+pub struct Restorer<'a> {
+    repository: &'a Repository,
+    meter: &'a Meter,
+    lock: Option<Lock>,
+    stored: Stored,
+    index: Arc<Index>,
+    root: Option<Tree>,
+    reloads: usize,
+}
+
 impl Repository {
+    /// Opens the backup with this id, or with a unique start of it. That needs only read access.
+    pub async fn open_backup<'a>(
+        &'a self,
+        id: &str,
+        meter: &'a Meter,
+    ) -> Result<Restorer<'a>, Error> {
+        // The lock only keeps prunes away. Every blob is verified, so a restore can do without it.
+        let lock = timeout(LOCK_WITHIN, Lock::shared(self))
+            .await
+            .ok()
+            .and_then(Result::ok);
+        let (stored, index) = (self.find_stored(id).await?, Index::load(self, meter).await?);
+        Ok(Restorer {
+            repository: self,
+            meter,
+            lock,
+            stored,
+            index,
+            root: None,
+            reloads: 0,
+        })
+    }
+}
+
+impl Restorer<'_> {
+    /// The backup.
+    pub fn backup(&self) -> &Backup {
+        &self.stored.manifest.backup
+    }
+
     /// Restores a volume, flushes the target, and returns the damaged ranges that were accepted.
     ///
     /// [`Target::reached`] never passes a damaged range, so a resumed restore reports all of them too.
     pub async fn restore<I: Image>(
-        &self,
+        &mut self,
         request: RestoreRequest<'_, I>,
         target: &mut impl Target,
-        meter: &Meter,
     ) -> Result<Vec<Range<u64>>, Error> {
-        // The lock only keeps prunes away. Every blob is verified, so a restore need not wait for one.
-        let lock = match Lock::shared(self).await {
-            Ok(lock) => Some(lock),
-            Err(error) if error.forbids_writing() || matches!(error, Error::Locked { .. }) => None,
-            Err(error) => return Err(error),
-        };
-        let outcome = Box::pin(async {
-            Run::start(self, &request, meter)
-                .await?
-                .finish(target)
-                .await
-        })
-        .await;
-        match lock {
+        let outcome =
+            Box::pin(async { Run::start(self, &request).await?.finish(target).await }).await;
+        if matches!(outcome.as_deref(), Ok([_, ..]) | Err(Error::Damaged { .. })) {
+            self.meter.note_damage(
+                format!(
+                    "backup {:.8} lacks data of volume {}",
+                    self.backup().id,
+                    request.volume
+                ),
+                !self.backup().is_damaged,
+            );
+        }
+        outcome
+    }
+
+    /// Reports the damage that was met, and releases the lock.
+    pub async fn close<T>(self, outcome: Result<T, Error>) -> Result<T, Error> {
+        if let Err(error) = self.index.report_damage(self.repository, self.meter).await {
+            tracing::warn!(%error, "can't mark a pack as damaged");
+        }
+        if self.index.needs_repair() {
+            self.meter.note_damage(
+                "its index is incomplete; a check rebuilds it from the packs".into(),
+                false,
+            );
+        }
+        match self.lock {
             Some(lock) => lock.release(outcome).await,
             None => outcome,
         }
     }
+
+    async fn chunks(&mut self, volume: usize) -> Result<Chunks, Error> {
+        loop {
+            if let Some(root) = &self.root {
+                return self.stored.chunks(root, volume).await;
+            }
+            match tree::reader::read(self.repository, &self.index, self.stored.tree, self.meter)
+                .await
+            {
+                Err(Error::Unreadable { .. }) if self.follow_prune().await? => {}
+                root => self.root = Some(root?),
+            }
+        }
+    }
+
+    /// Loads the index again if a prune explains missing blobs, and returns whether it does. Fails if the backup is gone too.
+    async fn follow_prune(&mut self) -> Result<bool, Error> {
+        if !self.index.is_outdated(self.repository).await? {
+            return Ok(false);
+        }
+        let found = self.repository.find_stored(&self.backup().id).await?;
+        self.reloads += 1;
+        if self.reloads > RELOADS_MAX || found.tree != self.stored.tree {
+            return Err(Error::LockLost);
+        }
+        self.index = Index::load(self.repository, self.meter).await?;
+        Ok(true)
+    }
 }
 
-struct Run<'a, I> {
-    repository: &'a Repository,
+struct Run<'a, 'b, I> {
+    source: &'a mut Restorer<'b>,
     request: &'a RestoreRequest<'a, I>,
     meter: &'a Meter,
-    index: Arc<Index>,
-    reloads: usize,
     grid: Grid,
     zeroes: Zeroes,
-    ids: IdList,
+    ids: Chunks,
     /// For each chunk, whether the target has data there. Empty unless the restore is in place.
     occupied: Arc<[bool]>,
     damaged: Vec<Range<u64>>,
     bad_packs: BTreeSet<Id>,
 }
 
-impl<'a, I: Image> Run<'a, I> {
+impl<'a, 'b, I: Image> Run<'a, 'b, I> {
     async fn start(
-        repository: &'a Repository,
+        source: &'a mut Restorer<'b>,
         request: &'a RestoreRequest<'a, I>,
-        meter: &'a Meter,
     ) -> Result<Self, Error> {
         crate::access::require(
             request.from_offset.is_multiple_of(BLOCK_BYTES as u64),
             "a restore resumes at a multiple of 4 KiB",
         )?;
-        let stored = repository.find_stored(&request.backup_id).await?;
-        let backup = &stored.manifest.backup;
+        let (backup, meter) = (source.backup(), source.meter);
         let number = backup
             .volumes
             .iter()
@@ -109,36 +190,24 @@ impl<'a, I: Image> Run<'a, I> {
                     backup.id, request.volume
                 ))
             })?;
-        let (grid, mut reloads) = (stored.grid(number), 0);
-        let (index, ids) = loop {
-            let index = Index::load(repository, meter).await?;
-            let root = tree::reader::read(repository, &index, stored.tree, meter).await;
-            match root.and_then(|root| stored.chunks(&root, number)) {
-                Ok(ids) => break (index, ids),
-                Err(Error::Unreadable { .. })
-                    if was_pruned(repository, request, &index, &mut reloads).await? => {}
-                Err(Error::Unreadable { what, why }) => {
-                    let ranges = Vec::from_iter(Some(0..grid.bytes));
-                    return Err(Error::Damaged {
-                        volume: request.volume.clone(),
-                        ranges,
-                        why: format!("nothing can be restored without {what}, and {why}"),
-                    });
-                }
-                Err(error) => return Err(error),
-            }
-        };
+        let grid = source.stored.grid(number);
+        let ids = source.chunks(number).await.map_err(|error| match error {
+            Error::Unreadable { what, why } => Error::Damaged {
+                volume: request.volume.clone(),
+                ranges: Vec::from_iter(Some(0..grid.bytes)),
+                why: format!("nothing can be restored without {what}, and {why}"),
+            },
+            error => error,
+        })?;
         let occupied = match request.present {
             Some(present) => occupied(present, grid, meter).await?.into(),
             None => Arc::default(),
         };
         let (zeroes, damaged, bad_packs) = (grid.zeroes(), Vec::new(), BTreeSet::new());
         Ok(Self {
-            repository,
+            source,
             request,
             meter,
-            index,
-            reloads,
             grid,
             zeroes,
             ids,
@@ -158,18 +227,16 @@ impl<'a, I: Image> Run<'a, I> {
         if self.damaged.is_empty() {
             self.pass(Some(target)).await?;
         }
-        for pack in self.bad_packs.clone() {
-            if let Err(error) = index::mark_damaged(self.repository, pack).await {
-                tracing::warn!(%error, %pack, "can't mark a pack as damaged");
-                break;
-            }
-        }
         if !self.damaged.is_empty() && !request.accept_damage {
             let why = match (self.bad_packs.first(), self.bad_packs.len()) {
-                (None, _) => "its data is not in the repository's index".into(),
-                (Some(pack), 1) => format!("pack {pack:.8} is damaged or missing"),
+                (None, _) => "no pack has its data".into(),
+                (Some(pack), 1) => self.source.index.reader.describe(*pack),
                 (Some(pack), count) => {
-                    format!("{count} packs are damaged or missing, among them {pack:.8}")
+                    format!(
+                        "{}, like {} others",
+                        self.source.index.reader.describe(*pack),
+                        count - 1
+                    )
                 }
             };
             return Err(Error::Damaged {
@@ -194,7 +261,7 @@ impl<'a, I: Image> Run<'a, I> {
 
     /// Counts the work, and returns whether every blob has a place.
     async fn survey(&self) -> Result<bool, Error> {
-        let (index, grid, zeroes) = (self.index.clone(), self.grid, self.zeroes);
+        let (index, grid, zeroes) = (self.source.index.clone(), self.grid, self.zeroes);
         let chunks = self.chunks_from(self.request.from_offset / grid.chunk_bytes);
         let counted = blocking(move || {
             let (mut bytes, mut is_complete) = (0, true);
@@ -214,10 +281,10 @@ impl<'a, I: Image> Run<'a, I> {
     /// Goes through the volume once. Without a target, and after damage that is not accepted, it only looks for damage.
     async fn pass(&mut self, mut target: Option<&mut impl Target>) -> Result<(), Error> {
         let (repository, request, meter, grid) =
-            (self.repository, self.request, self.meter, self.grid);
+            (self.source.repository, self.request, self.meter, self.grid);
         let mut first = request.from_offset / grid.chunk_bytes;
         'reload: loop {
-            let index = self.index.clone();
+            let index = self.source.index.clone();
             let source = Source {
                 repository,
                 index: &index,
@@ -245,11 +312,8 @@ impl<'a, I: Image> Run<'a, I> {
                     .steps
                     .iter()
                     .any(|it| matches!(it, Step::Damaged { .. }));
-                if (is_damaged || !batch.bad_packs.is_empty())
-                    && was_pruned(repository, request, &index, &mut self.reloads).await?
+                if (is_damaged || !batch.bad_packs.is_empty()) && self.source.follow_prune().await?
                 {
-                    drop(batches);
-                    self.index = Index::load(repository, meter).await?;
                     first = batch.chunks[0].number;
                     continue 'reload;
                 }
@@ -314,38 +378,29 @@ impl<'a, I: Image> Run<'a, I> {
     /// The chunks that hold data, in the backup or in the target.
     fn chunks_from(&self, first: u64) -> Box<dyn Iterator<Item = Result<Chunk, Error>> + Send> {
         let (zeroes, occupied) = (self.zeroes, self.occupied.clone());
+        let (ids, mut segments) = (
+            self.ids.clone(),
+            Vec::from_iter(self.grid.locate(first).0..self.grid.segments().end),
+        );
+        segments.retain(|it| {
+            let chunks = self.grid.chunks_in(*it);
+            let marks = occupied.get(chunks.start as usize..chunks.end as usize);
+            ids.positions.contains_key(it) || marks.is_some_and(|it| it.contains(&true))
+        });
         let chunk = move |(number, id): (u64, Id)| {
             let is_occupied = occupied.get(number as usize) == Some(&true);
-            (is_occupied || id != zeroes.id(number)).then_some(Chunk {
+            (number >= first && (is_occupied || id != zeroes.id(number))).then_some(Chunk {
                 number,
                 id,
                 is_occupied,
             })
         };
         Box::new(
-            self.ids
-                .iter_from(first)
+            segments
+                .into_iter()
+                .flat_map(move |it| ids.segment(it))
                 .filter_map(move |item| item.map(&chunk).transpose()),
         )
-    }
-}
-
-/// Whether a prune explains missing blobs. Fails if it took the backup too.
-async fn was_pruned<I>(
-    repository: &Repository,
-    request: &RestoreRequest<'_, I>,
-    index: &Index,
-    reloads: &mut usize,
-) -> Result<bool, Error> {
-    if !index.is_outdated(repository).await? {
-        return Ok(false);
-    }
-    repository.find_stored(&request.backup_id).await?;
-    *reloads += 1;
-    if *reloads > RELOADS_MAX {
-        Err(Error::LockLost)
-    } else {
-        Ok(true)
     }
 }
 

@@ -1,21 +1,20 @@
 //! restic's snapshot files, and the manifests that make them backups of volumes.
 
-use crate::chunks::{Grid, IdList};
+use crate::chunks::Grid;
 use crate::error::Error;
-use crate::heads::{VOID, Writer};
 use crate::id::Id;
 use crate::index::Index;
-use crate::lock::Lock;
 use crate::meter::Meter;
-use crate::pack::{self, BLOB_BYTES_MAX, Kind};
+use crate::pack::{BLOB_BYTES_MAX, Kind};
 use crate::repository::Repository;
+use crate::segments::Chunks;
 use crate::task::blocking;
 use crate::tree::{self, Tree};
-use futures_util::future::join_all;
 use isthmus_transfer::{SnapshotIdentity, VolumeDescription};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(crate) const FOLDER: &str = "snapshots";
@@ -23,9 +22,11 @@ pub(crate) const FOLDER: &str = "snapshots";
 pub(crate) const OWN_FOLDER: &str = ".isthmus";
 pub(crate) const MANIFEST_NAME: &str = "backup.json";
 pub(crate) const MANIFEST_BYTES_MAX: usize = 1 << 20;
-const FILE_BYTES_MAX: u64 = 2 << 20;
+pub(crate) const FILE_BYTES_MAX: u64 = 2 << 20;
 /// Raised only if older releases would restore wrong data.
 pub(crate) const MANIFEST_VERSION: u32 = 1;
+/// That of a backup whose empty segments are one blob each.
+pub(crate) const COMPACT_VERSION: u32 = 2;
 
 /// A backup of one or more volumes at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -56,13 +57,21 @@ pub struct Backup {
     /// The number of its staged files; none if it was made without.
     #[serde(default)]
     pub files: Option<u64>,
-    /// Each is the file `/NAME.img`.
-    pub volumes: Vec<VolumeDescription>,
+    /// Each is the file `/NAME.img`. The backups of a listing share equal ones.
+    pub volumes: Vec<Arc<VolumeDescription>>,
+    /// The volumes of its group that could not be read, each with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_out: BTreeMap<String, String>,
+    /// As given in the request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cluster_volumes: Vec<[u64; 2]>,
+    /// Its ids before volumes were removed from it, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_ids: Vec<String>,
+    /// Whether the last check has marked it.
+    #[serde(skip)]
+    pub is_damaged: bool,
     /// As given in the request. They seldom change, so the backups of a listing share them.
-    #[serde(
-        serialize_with = "serialize_shared",
-        deserialize_with = "deserialize_shared"
-    )]
     pub schedules: Arc<Value>,
     /// Bytes read from the volumes, including earlier attempts' recorded work.
     pub read_bytes: u64,
@@ -70,35 +79,6 @@ pub struct Backup {
     pub stored_bytes: u64,
     /// Bytes of trees and index files.
     pub metadata_bytes: u64,
-}
-
-fn serialize_shared<S: serde::Serializer>(value: &Arc<Value>, to: S) -> Result<S::Ok, S::Error> {
-    Value::serialize(value, to)
-}
-
-fn deserialize_shared<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Arc<Value>, D::Error> {
-    Value::deserialize(from).map(Arc::new)
-}
-
-/// Replaces a value by an equal one that was seen before.
-fn share(value: &mut Arc<Value>, seen: &mut Vec<Arc<Value>>) {
-    const SEEN_MAX: usize = 256;
-    match seen.iter().find(|it| **it == *value) {
-        Some(equal) => *value = Arc::clone(equal),
-        None if seen.len() < SEEN_MAX => seen.push(Arc::clone(value)),
-        None => {}
-    }
-}
-
-/// The backups in a repository.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Listing {
-    /// Oldest first.
-    pub backups: Vec<Backup>,
-    /// The number of snapshots that other programs made.
-    pub foreign: usize,
-    /// The number of snapshots that are damaged, or need a newer release.
-    pub unreadable: usize,
 }
 
 /// A released format: fields are only added, with defaults.
@@ -115,12 +95,12 @@ pub(crate) struct Manifest {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct SnapshotFile {
+pub(crate) struct SnapshotFile<M = Manifest> {
     pub tree: Id,
     pub paths: Option<Vec<String>>,
     pub tags: Option<Vec<String>>,
     /// The manifest. restic drops this field when it rewrites a snapshot, so the tree has a copy.
-    pub isthmus: Option<Value>,
+    pub isthmus: Option<M>,
 }
 
 /// A backup as the repository has it.
@@ -131,176 +111,17 @@ pub(crate) struct Stored {
 }
 
 impl Repository {
-    /// All backups. It takes no lock, and loads the index only for a snapshot that restic has rewritten, once.
-    pub async fn list(&self) -> Result<Listing, Error> {
-        let (stored, mut listing) = self.read_backups("").await?;
-        listing.backups = stored.into_iter().map(|it| it.manifest.backup).collect();
-        Ok(listing)
-    }
-
-    /// The one backup whose id begins like this.
-    pub async fn find(&self, id_prefix: &str) -> Result<Backup, Error> {
-        Ok(self.find_stored(id_prefix).await?.manifest.backup)
-    }
-
-    /// Deletes backups by their full ids; pruning frees their space. Backups that are gone already are ignored.
-    ///
-    /// If one belongs to a set with another writer, nothing is deleted.
-    pub async fn forget(&self, ids: &[String], writer: &Writer) -> Result<(), Error> {
-        self.forget_as(ids, Some(writer)).await
-    }
-
-    /// Deletes backups as `restic forget` does, whichever writers their sets have.
-    pub async fn forget_unclaimed(&self, ids: &[String]) -> Result<(), Error> {
-        self.forget_as(ids, None).await
-    }
-
-    async fn forget_as(&self, ids: &[String], writer: Option<&Writer>) -> Result<(), Error> {
-        if let Some(id) = ids.iter().find(|id| Id::parse(id).is_none()) {
-            return Err(Error::UnknownBackup(id.clone()));
-        }
-        self.with_reserve(|| self.try_forget(ids, writer)).await
-    }
-
-    async fn try_forget(&self, ids: &[String], writer: Option<&Writer>) -> Result<(), Error> {
-        let lock = Lock::shared(self).await?;
-        let outcome = async {
-            let mut doomed = self.list().await?.backups;
-            doomed.retain(|it| ids.contains(&it.id));
-            let present = self.store.list_ids(FOLDER).await?;
-            let is_other = |id: &&String| {
-                doomed.iter().all(|it| it.id != **id)
-                    && Id::parse(id).is_some_and(|id| present.contains(&id))
-            };
-            if let Some(id) = ids.iter().find(is_other) {
-                return Err(Error::Invalid(format!(
-                    "snapshot {id:.8} is unreadable, or is not a backup of volumes. Remove it with `restic forget`"
-                )));
-            }
-            let sets: BTreeSet<String> = doomed.iter().filter_map(|it| it.set.clone()).collect();
-            if let Some(writer) = writer {
-                for set in &sets {
-                    self.claim(set, writer, |_| None).await?;
-                }
-            }
-            for backup in &doomed {
-                self.store
-                    .delete(&format!("{FOLDER}/{}", backup.id))
-                    .await?;
-            }
-            Ok(())
-        };
-        lock.release(outcome.await).await
-    }
-
-    /// Deletes the snapshots that a takeover has voided. Returns all void ids.
-    pub(crate) async fn delete_void(&self) -> Result<Vec<Id>, Error> {
-        let void = self.store.list_ids(VOID).await?;
-        if !void.is_empty() {
-            for id in self.store.list_ids(FOLDER).await? {
-                if void.contains(&id) {
-                    self.store.delete(&format!("{FOLDER}/{id}")).await?;
-                }
-            }
-        }
-        Ok(void)
-    }
-
-    pub(crate) async fn find_stored(&self, id_prefix: &str) -> Result<Stored, Error> {
-        let (mut found, skipped) = self.read_backups(id_prefix).await?;
-        match found.pop() {
-            Some(_) if !found.is_empty() || id_prefix.is_empty() => Err(Error::Invalid(format!(
-                "`{id_prefix}` does not name one backup. Give more digits of its id"
-            ))),
-            Some(stored) => Ok(stored),
-            None if skipped.unreadable > 0 => Err(Error::unreadable(
-                format!("snapshot {id_prefix}"),
-                "it is damaged, or needs a newer release",
-            )),
-            None => Err(Error::UnknownBackup(id_prefix.into())),
-        }
-    }
-
-    /// The backups whose ids begin like this, oldest first, and the counts of other snapshots.
-    pub(crate) async fn read_backups(
-        &self,
-        id_prefix: &str,
-    ) -> Result<(Vec<Stored>, Listing), Error> {
-        let (cache, ids) = (self.cache.clone(), self.store.list_ids(FOLDER).await?);
-        let ids = blocking(move || {
-            cache.retain(FOLDER, &ids);
-            Ok(ids)
-        });
-        let mut ids = ids.await?;
-        let void = self.store.list_ids(VOID).await?;
-        ids.retain(|id| id.hex().starts_with(id_prefix.as_bytes()) && !void.contains(id));
-        let (mut backups, mut skipped, index) =
-            (Vec::new(), Listing::default(), tokio::sync::OnceCell::new());
-        let mut schedules = Vec::new();
-        for ids in ids.chunks(8) {
-            let reads = Vec::from_iter(ids.iter().map(|id| self.read_backup(*id, &index)));
-            for read in join_all(reads).await {
-                match read {
-                    Ok(Some(mut stored)) => {
-                        share(&mut stored.manifest.backup.schedules, &mut schedules);
-                        backups.push(stored);
-                    }
-                    Ok(None) => skipped.foreign += 1,
-                    Err(Error::Unreadable { .. }) => skipped.unreadable += 1,
-                    Err(Error::UnknownBackup(_)) => {}
-                    Err(error) => return Err(error),
-                }
-            }
-        }
-        backups.sort_by_key(|it| {
-            (
-                it.manifest.backup.time_ms,
-                it.manifest.backup.snapshot.snapshot_id,
-            )
-        });
-        Ok((backups, skipped))
-    }
-
     /// Reads from the store. None if the file is gone.
-    pub(crate) async fn read_snapshot(&self, id: Id) -> Result<Option<SnapshotFile>, Error> {
-        self.load(format!("{FOLDER}/{id}"), FILE_BYTES_MAX).await
-    }
-
-    /// None for a snapshot that another program made.
-    async fn read_backup(
-        &self,
-        id: Id,
-        index: &tokio::sync::OnceCell<Arc<Index>>,
-    ) -> Result<Option<Stored>, Error> {
-        let this = self.clone();
-        let cached = blocking(move || {
-            Ok(this
-                .cache
-                .get(FOLDER, id)
-                .and_then(|it| this.decode(&it, FILE_BYTES_MAX).ok()))
-        });
-        if let Some(stored) = cached.await? {
-            return Ok(stored);
-        }
-        let mut file = self
-            .read_snapshot(id)
-            .await?
-            .ok_or_else(|| Error::UnknownBackup(id.to_string()))?;
-        if file.lost_its_manifest() {
-            let meter = Meter::default();
-            let index = index.get_or_try_init(|| Index::load(self, &meter)).await?;
-            file.isthmus = Some(self.read_manifest(index, file.tree).await?);
-        }
-        let (this, stored) = (self.clone(), file.into_backup(id)?);
-        blocking(move || {
-            this.cache.put(FOLDER, id, &this.encode(&stored));
-            Ok(stored)
-        })
-        .await
+    pub(crate) async fn read_snapshot<M>(&self, id: Id) -> Result<Option<SnapshotFile<M>>, Error>
+    where
+        M: DeserializeOwned + Send + 'static,
+    {
+        self.load_listed(format!("{FOLDER}/{id}"), FILE_BYTES_MAX)
+            .await
     }
 
     /// The copy of the manifest in the tree. It is one blob.
-    pub(crate) async fn read_manifest(&self, index: &Index, root: Id) -> Result<Value, Error> {
+    pub(crate) async fn read_manifest(&self, index: &Index, root: Id) -> Result<Manifest, Error> {
         let (meter, missing) = (Meter::default(), || {
             Error::unreadable(MANIFEST_NAME, "it is damaged or missing")
         });
@@ -314,10 +135,7 @@ impl Repository {
             .ok_or_else(missing)?;
         for place in index.places(content.get(0)?, Kind::Data)? {
             if place.exists() && place.blob.length <= BLOB_BYTES_MAX {
-                let sealed = self
-                    .store
-                    .get_range(&pack::path(place.pack.id), place.blob.range())
-                    .await?;
+                let sealed = index.reader.read(place.pack.id, place.blob.range()).await?;
                 if let Some(json) = place
                     .blob
                     .open(&self.key, &sealed)
@@ -341,12 +159,10 @@ impl SnapshotFile {
     pub fn into_backup(self, id: Id) -> Result<Option<Stored>, Error> {
         let unreadable =
             |why: &dyn ToString| Error::unreadable(format!("snapshot {id:.8}"), why.to_string());
-        let Some(manifest) = self.isthmus else {
+        let Some(mut manifest) = self.isthmus else {
             return Ok(None);
         };
-        let mut manifest: Manifest =
-            serde_json::from_value(manifest).map_err(|why| unreadable(&why))?;
-        if manifest.version != MANIFEST_VERSION {
+        if !matches!(manifest.version, MANIFEST_VERSION | COMPACT_VERSION) {
             return Err(unreadable(&"it needs a newer release"));
         }
         let sizes = manifest.backup.volumes.iter().zip(&manifest.chunk_bytes);
@@ -381,11 +197,10 @@ impl Stored {
     }
 
     /// A volume's chunks in the backup's root. `restic repair snapshots` drops lost chunks, which would shift the others.
-    pub fn chunks(&self, root: &Tree, volume: usize) -> Result<IdList, Error> {
+    pub async fn chunks(&self, root: &Tree, volume: usize) -> Result<Chunks, Error> {
         let name = image_name(&self.manifest.backup.volumes[volume].name);
-        let chunks = root
-            .file(&name)
-            .filter(|it| it.len() == self.grid(volume).count());
+        let (grid, ids) = (self.grid(volume), root.file(&name));
+        let chunks = blocking(move || ids.map_or(Ok(None), |it| Chunks::of_file(grid, it))).await?;
         chunks.ok_or_else(|| Error::unreadable(name, "its list of chunks is missing or incomplete"))
     }
 }

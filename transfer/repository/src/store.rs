@@ -3,6 +3,7 @@
 mod bucket;
 mod folder;
 mod folder_threads;
+pub(crate) mod listed;
 mod trust;
 
 pub(crate) use folder::UNFINISHED;
@@ -26,13 +27,14 @@ pub(crate) struct Store {
     objects: Arc<dyn ObjectStore>,
     /// How long a request to a bucket is retried.
     patience: Duration,
+    is_unconditional: bool,
 }
 
 impl Store {
     /// A store that may hold no repository yet. It gives up soon, because a person waits.
     pub async fn connect(access: &Access) -> Result<Self, Error> {
         access.check()?;
-        let access = access.clone();
+        let (access, is_unconditional) = (access.clone(), access.is_unconditional);
         let objects = match (&access.connector, Location::parse(&access.url)?) {
             (Some(connect), _) => connect(&access),
             (None, Location::Folder(root)) => Arc::new(Folder {
@@ -46,6 +48,7 @@ impl Store {
         Ok(Self {
             objects,
             patience: Duration::from_secs(2),
+            is_unconditional,
         })
     }
 
@@ -85,9 +88,35 @@ impl Store {
 
     /// Writes unless the object exists, and returns whether it now holds `data`, which must be unique.
     pub async fn create(&self, path: &str, data: Bytes) -> Result<bool, Error> {
+        if self.is_unconditional {
+            if self.get_range(path, 0..1).await?.is_empty() {
+                self.put(path, data.clone()).await?;
+            }
+            return Ok(self.get_range(path, 0..data.len() as u64 + 1).await? == data);
+        }
         // A repeated request may have met the object that its first attempt wrote.
         Ok(self.write(path, data.clone(), true).await?
             || self.get_range(path, 0..data.len() as u64 + 1).await? == data)
+    }
+
+    /// Fails if [`Store::create`] would overwrite an object. It leaves one at `path`.
+    pub async fn check_conditions(&self, path: &str) -> Result<(), Error> {
+        let write = || self.write(path, Bytes::from_static(b"probe"), true);
+        match !self.is_unconditional && write().await? && write().await? {
+            true => Err(Error::NoConditionalWrites),
+            false => Ok(()),
+        }
+    }
+
+    /// Deletes a lock, a mark or a probe. If the keys can't delete, it is emptied, which counts the same; if they can't do that, it stays.
+    pub async fn discard(&self, path: &str) -> Result<(), Error> {
+        match self.delete(path).await {
+            Err(Error::Refused(_)) => match self.put(path, Bytes::new()).await {
+                Err(Error::Refused(_)) => Ok(()),
+                emptied => emptied,
+            },
+            deleted => deleted,
+        }
     }
 
     pub async fn put_file(&self, path: &str, file: File, bytes: u64) -> Result<(), Error> {

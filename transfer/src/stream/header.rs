@@ -41,6 +41,9 @@ pub struct Point {
     pub identity: SnapshotIdentity,
     /// The volume's id in the cluster that took the snapshot.
     pub volume_id: u64,
+    /// When it was taken, in ms since 1970, if that is known. A cluster that was rolled back uses its snapshots' ids again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_ms: Option<u64>,
 }
 
 impl Header {

@@ -93,6 +93,7 @@ fn ready<T>(future: impl Future<Output = Result<T, VolumeError>>) -> T {
 
 fn header(blocks: u64, base: Option<u64>, offset: u64) -> Header {
     let point = |snapshot_id: u64| Point {
+        taken_ms: None,
         name: format!("day-{snapshot_id}"),
         identity: SnapshotIdentity {
             cluster_id: 77,
@@ -102,6 +103,8 @@ fn header(blocks: u64, base: Option<u64>, offset: u64) -> Header {
         volume_id: 3,
     };
     let volume = VolumeDescription {
+        identity: None,
+        restored_from: None,
         name: "db".to_owned(),
         id: 3,
         bytes: blocks * BLOCK,

@@ -46,6 +46,8 @@ pub struct Node {
     pub(crate) transfer_calls: Semaphore,
     /// Opening a repository takes tens of megabytes for a moment, and anyone who may read can cause it.
     pub(crate) repository_calls: Arc<Semaphore>,
+    /// For each restore that can't use its store: how far it had got when that began here, and when.
+    pub(crate) outages: Mutex<BTreeMap<JobId, (u64, Instant)>>,
 }
 
 /// The way to one peer's nodes.
@@ -77,6 +79,7 @@ impl Node {
             link: seams.link,
             peers: Mutex::default(),
             relays: Mutex::default(),
+            outages: Mutex::default(),
             mailboxes: Mutex::default(),
             callbacks: Arc::new(Semaphore::new(64)),
             unable_nodes: Mutex::default(),

@@ -1,10 +1,11 @@
 //! How a data node opens repositories, for the admin API and for jobs (decision 73).
 //!
-//! Reading order: [`peers`] (keys and probes between data nodes), [`opening`], [`writers`], [`messages`], [`calls`], `housekeeping`.
+//! Reading order: [`peers`] (keys and probes between data nodes), [`opening`], [`writers`], [`messages`], `pages`, [`calls`], `housekeeping`.
 
 pub mod calls;
 pub(crate) mod housekeeping;
 pub mod messages;
 pub mod opening;
+mod pages;
 pub mod peers;
 pub mod writers;

@@ -5,13 +5,14 @@ use crate::arguments::backups::FromBackup;
 use crate::client::Client;
 use crate::commands::{jobs, some_of};
 use crate::failure::Failure;
-use crate::{output, timestamp};
+use crate::{output, table, timestamp};
 use isthmus_api::{
-    ApiError, Backup, BackupChoice, BackupQuery, BackupRestoreBegun, BackupsQuery, CreateSchedule,
-    JobState, RestoreBackup, RestoredVolume, SavedSchedule, SwitchSchedule, endpoints,
+    ApiError, Backup, BackupChoice, BackupQuery, BackupRestoreBegun, CreateSchedule, JobState,
+    PlanRestore, RestoreBackup, RestorePlan, RestoredVolume, SavedSchedule, SwitchSchedule,
+    endpoints,
 };
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Restores of `--all` that run at once, unless `--no-wait` begins them all.
 const RUNNING_MAX: usize = 4;
@@ -23,9 +24,6 @@ struct Restored {
     schedules: Vec<String>,
     failures: Vec<String>,
 }
-
-/// Volumes by the IDs of their backups.
-type Chosen<'a> = BTreeMap<&'a str, Vec<RestoredVolume>>;
 
 struct Restorer<'a> {
     client: &'a Client,
@@ -51,6 +49,7 @@ pub fn restore(
     let choice = BackupChoice {
         id: from.backup.clone().filter(|it| it != "latest"),
         as_of_ms: from.as_of,
+        cluster: from.cluster.clone(),
         previous: from.previous.unwrap_or(0),
     };
     if choice.id.is_some() && (from.as_of.is_some() || from.previous.is_some()) {
@@ -58,29 +57,26 @@ pub fn restore(
             "--as-of and --previous choose among the latest backups: leave out the ID".to_owned(),
         ));
     }
-    let Some(name) = name else {
-        return restorer.all(&choice);
-    };
-    let from = from.volume.clone();
-    let mut begun = restorer.begin(
-        choice,
-        vec![RestoredVolume {
-            name,
-            from,
-            labels: None,
-        }],
-    )?;
+    let volumes = Vec::from_iter(name.map(|name| RestoredVolume {
+        name,
+        from: from.volume.clone(),
+        labels: None,
+    }));
+    if from.dry_run {
+        return output::print(&restorer.plan(choice, volumes)?, plan_table);
+    }
+    if volumes.is_empty() {
+        return restorer.all(restorer.plan(choice, volumes)?);
+    }
+    let mut begun = restorer.begin(choice, volumes)?;
+    show_notes(&begun.notes);
     let text = restorer.finish(&mut begun)?;
     output::print(&begun, |_| text)
 }
 
 impl Restorer<'_> {
-    fn begin(
-        &self,
-        backup: BackupChoice,
-        volumes: Vec<RestoredVolume>,
-    ) -> Result<BackupRestoreBegun, Failure> {
-        let wanted = RestoreBackup {
+    fn request(&self, backup: BackupChoice, volumes: Vec<RestoredVolume>) -> RestoreBackup {
+        RestoreBackup {
             backup,
             volumes,
             in_place: self.from.in_place,
@@ -89,7 +85,32 @@ impl Restorer<'_> {
             accept_damage: self.from.accept_damage,
             bytes_per_second_max: self.from.limit,
             reason: self.manner.job.reason.clone(),
+        }
+    }
+
+    fn plan(
+        &self,
+        backup: BackupChoice,
+        volumes: Vec<RestoredVolume>,
+    ) -> Result<RestorePlan, Failure> {
+        let wanted = PlanRestore {
+            restore: self.request(backup, volumes),
+            skip_existing: self.from.skip_existing,
+            split_groups: self.from.split_groups,
         };
+        let plan = self
+            .client
+            .call(&endpoints::plan_restore(self.repository, &wanted))?;
+        show_notes(&plan.notes);
+        Ok(plan)
+    }
+
+    fn begin(
+        &self,
+        backup: BackupChoice,
+        volumes: Vec<RestoredVolume>,
+    ) -> Result<BackupRestoreBegun, Failure> {
+        let wanted = self.request(backup, volumes);
         let begun = self
             .client
             .call(&endpoints::restore_backup(self.repository, &wanted))?;
@@ -97,8 +118,12 @@ impl Restorer<'_> {
             some_of(&begun.volumes),
             timestamp::to_the_second(begun.time_ms),
         );
+        let origin = match begun.cluster.as_str() {
+            "" => String::new(),
+            cluster => format!(", from cluster {cluster}"),
+        };
         output::tell(&format!(
-            "Restoring {volumes} from backup {:.8} of {time}\n",
+            "Restoring {volumes} from backup {:.8} of {time}{origin}\n",
             begun.backup
         ));
         if let Some(before) = &begun.before {
@@ -106,7 +131,6 @@ impl Restorer<'_> {
                 "Keeping the present content as snapshot {before}\n"
             ));
         }
-        (begun.notes.iter()).for_each(|note| output::complain(&format!("note: {note}")));
         Ok(begun)
     }
 
@@ -139,19 +163,8 @@ impl Restorer<'_> {
         ))
     }
 
-    fn all(&self, choice: &BackupChoice) -> Result<(), Failure> {
-        let (backups, unreadable) = match &choice.id {
-            Some(id) => (vec![self.backup(id)?], 0),
-            None => {
-                let query = BackupsQuery {
-                    repository: Some(self.repository.to_owned()),
-                    volume: None,
-                };
-                let list = self.client.call(&endpoints::list_backups(&query))?;
-                (list.items, list.unreadable)
-            }
-        };
-        let (chosen, newest) = self.choose(&backups, choice)?;
+    fn all(&self, plan: RestorePlan) -> Result<(), Failure> {
+        let unreadable = plan.unreadable;
         let (mut restored, mut running) = (Restored::default(), VecDeque::new());
         let finish =
             |begun: Result<BackupRestoreBegun, Failure>, restored: &mut Restored| match begun
@@ -163,19 +176,19 @@ impl Restorer<'_> {
                 }
                 Err(failure) => restored.fail(failure),
             };
-        for (id, volumes) in chosen {
+        for planned in plan.restores {
             let backup = BackupChoice {
-                id: Some(id.to_owned()),
+                id: Some(planned.backup),
                 ..BackupChoice::default()
             };
-            running.push_back(self.begin(backup, volumes));
+            running.push_back(self.begin(backup, planned.volumes));
             if running.len() == RUNNING_MAX {
                 running.drain(..1).for_each(|it| finish(it, &mut restored));
             }
         }
         running.into_iter().for_each(|it| finish(it, &mut restored));
-        for backup in newest {
-            if let Err(failure) = self.create_schedules(&backup.id, &mut restored) {
+        for id in plan.schedules_from {
+            if let Err(failure) = self.create_schedules(&id, &mut restored) {
                 restored.fail(failure);
             }
         }
@@ -198,74 +211,6 @@ impl Restorer<'_> {
         Err(Failure::Refused(error.next(
             "remove their causes, and repeat the command with --skip-existing",
         )))
-    }
-
-    /// The volumes to restore, and each cluster's newest eligible backup, newest first.
-    fn choose<'b>(
-        &self,
-        backups: &'b [Backup],
-        choice: &BackupChoice,
-    ) -> Result<(Chosen<'b>, Vec<&'b Backup>), Failure> {
-        let names =
-            BTreeSet::from_iter(backups.iter().flat_map(|it| &it.volumes).map(|it| &it.name));
-        let existing = self.client.call(&endpoints::list_volumes())?.items;
-        let existing = BTreeSet::from_iter(existing.into_iter().map(|it| it.name));
-        let (mut chosen, mut newest) = (Chosen::new(), Vec::new());
-        let without_files = Vec::from_iter(backups.iter().filter(|it| it.files.is_none()).cloned());
-        let (mut taken, mut ineligible) = (Vec::new(), Vec::new());
-        for name in names.into_iter().cloned() {
-            let Some(backup) = choice.by_time(backups, &[&name]) else {
-                ineligible.push(name);
-                continue;
-            };
-            // A backup with files has no schedules, and must not hide an older one that has them.
-            newest.push(
-                choice
-                    .by_time(&without_files, &[&name])
-                    .and_then(|it| backups.iter().find(|other| other.id == it.id))
-                    .unwrap_or(backup),
-            );
-            match existing.contains(&name) && !self.from.in_place {
-                true => taken.push(name),
-                false => chosen
-                    .entry(backup.id.as_str())
-                    .or_default()
-                    .push(RestoredVolume {
-                        name,
-                        from: None,
-                        labels: None,
-                    }),
-            }
-        }
-        let nothing = ApiError::new("nothing was restored");
-        let mut clusters = BTreeSet::new();
-        newest.sort_by_key(|it| (it.files.is_some(), std::cmp::Reverse(it.time_ms)));
-        newest.retain(|it| clusters.insert(it.cluster_id.as_str()));
-        if newest.is_empty() {
-            let why = format!("no backup in repository {} is eligible", self.repository);
-            return Err(Failure::Refused(
-                nothing.because(why).next("see domain-ctl get backups"),
-            ));
-        }
-        if !taken.is_empty() && !self.from.skip_existing {
-            let error =
-                nothing.because(format!("these volumes already exist: {}", some_of(&taken)));
-            return Err(Failure::Refused(error.next(
-                "overwrite them with --in-place, or leave them with --skip-existing",
-            )));
-        }
-        for (names, why) in [
-            (taken, "they exist"),
-            (ineligible, "none of their backups is eligible"),
-        ] {
-            if !names.is_empty() {
-                output::complain(&format!(
-                    "note: left out, because {why}: {}",
-                    names.join(", ")
-                ));
-            }
-        }
-        Ok((chosen, newest))
     }
 
     /// Creates those schedules of the backup's cluster that this one lacks. One that can't be created is reported, and fails nothing.
@@ -325,4 +270,51 @@ impl Restored {
         output::complain(&failure.to_string());
         self.failures.push(failure.into_words());
     }
+}
+
+fn show_notes(notes: &[String]) {
+    notes
+        .iter()
+        .for_each(|note| output::complain(&format!("note: {note}")));
+}
+
+fn plan_table(plan: &RestorePlan) -> String {
+    let mut rows = Vec::new();
+    for it in &plan.restores {
+        for volume in &it.volumes {
+            let action = if it.overwritten.contains(&volume.name) {
+                "overwrite"
+            } else {
+                "create"
+            };
+            rows.push(vec![
+                volume.name.clone(),
+                action.to_owned(),
+                volume.from.clone().unwrap_or_default(),
+                format!("{:.8}", it.backup),
+                timestamp::to_the_second(it.time_ms),
+                it.cluster.clone(),
+                it.cluster_id.clone(),
+            ]);
+        }
+    }
+    let mut text = table::render(
+        &[
+            "VOLUME",
+            "ACTION",
+            "FROM",
+            "BACKUP",
+            "TIME",
+            "CLUSTER",
+            "CLUSTER-ID",
+        ],
+        &rows,
+    );
+    if plan.unreadable > 0 {
+        text.push_str(&format!(
+            "{} of the repository's snapshots can't be read, and may be newer backups\n",
+            plan.unreadable
+        ));
+    }
+    text + "This was a dry run: nothing was changed\n"
 }

@@ -15,6 +15,7 @@ const ID_PREFIX_MIN: usize = 8;
 /// The backups of the snapshot with this name, or the one with this ID. A snapshot may have been backed up twice.
 pub fn find(cluster: &Cluster, name: &str, repository: &str) -> Result<Vec<Backup>, Status> {
     let query = BackupsQuery {
+        brief: false,
         repository: Some(repository.to_owned()),
         volume: None,
     };

@@ -189,6 +189,7 @@ impl Catalog {
                 schedule: None,
                 is_deleted: false,
                 holds: [].into(),
+                original_ms: None,
                 provenances: [].into(),
             },
         };

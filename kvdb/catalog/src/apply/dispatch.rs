@@ -370,7 +370,13 @@ impl Catalog {
                 plan,
                 replaces,
                 space_bytes_max,
-            } => self.create_schedule(name, (plan, *space_bytes_max), *replaces, at_ms),
+                bytes_per_second_max,
+            } => self.create_schedule(
+                name,
+                (plan, *space_bytes_max, *bytes_per_second_max),
+                *replaces,
+                at_ms,
+            ),
             ScheduleCommand::Delete { name } => self.delete_schedule(name),
             ScheduleCommand::Suspend { name, is_suspended } => {
                 self.suspend_schedule(name, *is_suspended)

@@ -14,6 +14,7 @@ mod flattening;
 mod intakes;
 mod purposes;
 mod repositories;
+mod repository_health;
 mod restores;
 
 use super::{Outcome, cut};
@@ -348,6 +349,7 @@ impl Catalog {
         });
         self.jobs.retire(id);
         self.end_backup(&mut what, id);
+        self.note_upkeep(id);
         what
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Outcome, check_name, cut};
 use crate::answer::{Answer, Refusal};
-use crate::command::{Cause, RepositoryCommand};
+use crate::command::{Cause, RepositoryCommand, TaskFindings};
 use crate::record::{Catalog, RepositoryRecord, RepositorySettings};
 
 impl Catalog {
@@ -44,7 +44,7 @@ impl Catalog {
                 self.create_repository(name, settings, cause.at_ms)
             }
             RepositoryCommand::Change { name, settings } => self.change_repository(name, settings),
-            RepositoryCommand::Delete { name } => self.delete_repository(name),
+            RepositoryCommand::Delete { name } => self.delete_repository(name, cause.at_ms),
             RepositoryCommand::BackUp {
                 name,
                 volumes,
@@ -75,8 +75,31 @@ impl Catalog {
             }
             RepositoryCommand::Begin { name, task } => self.begin_task(name, task, cause),
             RepositoryCommand::Finish { job, fence, result } => {
-                self.finish_task((*job, *fence), result, cause)
+                self.finish_task((*job, *fence), result, &TaskFindings::default(), cause)
             }
+            RepositoryCommand::FinishWith {
+                job,
+                fence,
+                result,
+                findings,
+            } => self.finish_task((*job, *fence), result, findings, cause),
+            RepositoryCommand::Suspect { job, damage } => {
+                Ok(self.suspect(*job, damage, cause.at_ms))
+            }
+            RepositoryCommand::Configure {
+                name,
+                settings,
+                creates,
+                plan,
+            } => {
+                let outcome = match creates {
+                    true => self.create_repository(name, settings, cause.at_ms)?,
+                    false => self.change_repository(name, settings)?,
+                };
+                self.edit_health(name, |it| it.checks = *plan);
+                Ok(outcome)
+            }
+            RepositoryCommand::CheckIfDue { name } => self.check_if_due(name, cause),
             RepositoryCommand::GiveUp {
                 job,
                 fence,
@@ -107,6 +130,7 @@ impl Catalog {
             checked: None,
             pruned_ms: None,
             volumes: Default::default(),
+            health: Default::default(),
         };
         self.repositories.insert(name.to_owned(), record);
         let what = format!("created repository {name} at {}", settings.url);
@@ -134,7 +158,7 @@ impl Catalog {
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
-    fn delete_repository(&mut self, name: &str) -> Result<Outcome, Refusal> {
+    fn delete_repository(&mut self, name: &str, at_ms: u64) -> Result<Outcome, Refusal> {
         let url = &self.repository(name)?.settings.url;
         let mut schedules = self.schedules.iter();
         if let Some((schedule, _)) = schedules.find(|(_, it)| it.plan.repository() == Some(name)) {
@@ -142,7 +166,8 @@ impl Catalog {
                 "schedule {schedule} uses repository {name}: run domain-ctl delete schedule {schedule} first"
             )));
         }
-        let user = (self.jobs.running()).find(|(_, it)| it.repository() == Some(name));
+        let user = (self.jobs.running())
+            .find(|(_, it)| it.repository() == Some(name) && !it.is_automatic_check());
         if let Some((job, _)) = user {
             return Err(Refusal::Conflict(format!(
                 "job {job} uses repository {name}: wait for it, or run domain-ctl cancel job {job}"
@@ -151,6 +176,7 @@ impl Catalog {
         let mut what = format!("deleted repository {name}; its backups stay at {url}");
         let volumes = self.repository(name)?.volumes.values();
         let bases = volumes.filter_map(|it| it.base).collect();
+        self.cancel_automatic_checks(name, at_ms);
         self.repositories.remove(name);
         self.release_backup_snapshots(&mut what, bases);
         Ok(Outcome::Audited(Answer::Done, what))

@@ -4,7 +4,9 @@
 //! what describes data on disks: which volumes and snapshots exist, their sizes, and where their replicas are.
 
 use crate::answer::Refusal;
-use crate::record::{Catalog, Lineage, SnapshotRecord, VolumePolicy, VolumeRecord};
+use crate::record::{
+    Catalog, Lineage, RepositoryRecord, SnapshotRecord, VolumePolicy, VolumeRecord,
+};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 
@@ -63,6 +65,21 @@ impl Catalog {
             self.end_saved_runs(held);
         }
         self.upkeep = held.upkeep.clone();
+        for (name, saved) in self.repositories.clone() {
+            // The newer catalog knows the backups and the damage since.
+            if let Some(newer) = held
+                .repositories
+                .values()
+                .find(|it| it.settings.id == saved.settings.id)
+            {
+                let mut record = RepositoryRecord {
+                    settings: saved.settings,
+                    ..newer.clone()
+                };
+                record.health.checks = saved.health.checks;
+                self.repositories.insert(name, record);
+            }
+        }
         // Roles and points describe that data too, and the peers know only the newer credentials.
         self.far = held.far.clone();
         self.keep_nodes_of(held, differences);

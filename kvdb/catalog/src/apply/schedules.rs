@@ -17,7 +17,7 @@ impl Catalog {
     pub(super) fn create_schedule(
         &mut self,
         name: &str,
-        (plan, space_bytes_max): (&SchedulePlan, Option<u64>),
+        (plan, space_bytes_max, rate_max): (&SchedulePlan, Option<u64>, Option<u64>),
         replaces: bool,
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
@@ -34,7 +34,10 @@ impl Catalog {
         }
         let (verb, mut record) = match self.schedules.get(name) {
             Some(_) if !replaces => return Err(Refusal::ScheduleExists(name.to_owned())),
-            Some(old) if (&old.plan, old.space_bytes_max) == (plan, space_bytes_max) => {
+            Some(old)
+                if (&old.plan, old.space_bytes_max, old.bytes_per_second_max)
+                    == (plan, space_bytes_max, rate_max) =>
+            {
                 return Ok(Outcome::done(false));
             }
             Some(old) => ("changed", old.clone()),
@@ -51,6 +54,7 @@ impl Catalog {
         }
         record.has_adopted_set &= record.plan.repository() == plan.repository();
         (record.plan, record.space_bytes_max) = (plan.clone(), space_bytes_max);
+        record.bytes_per_second_max = rate_max;
         self.schedules.insert(name.to_owned(), record);
         let mut what = format!("{verb} schedule {name}: {}", plan.words());
         what.extend(space_bytes_max.map(|bytes| format!(", within {bytes} bytes")));
@@ -168,7 +172,13 @@ impl Catalog {
             if let Some(task) = running.filter(|_| parts.len() > 1) {
                 result = (task.snapshot_name.clone(), RunState::Running);
             } else if !self.has_backed_up_point(record, volumes) {
-                self.begin_backup(repository, volumes, Some((schedule, run)), None, &cause)?;
+                self.begin_backup(
+                    repository,
+                    volumes,
+                    Some((schedule, run)),
+                    record.bytes_per_second_max,
+                    &cause,
+                )?;
                 result = (
                     point.map_or_else(|| run.to_owned(), |it| self.snapshot_name(it)),
                     RunState::Running,
@@ -327,6 +337,7 @@ impl ScheduleRecord {
             runs: VecDeque::new(),
             space_bytes_max: None,
             has_adopted_set: false,
+            bytes_per_second_max: None,
         }
     }
 

@@ -68,6 +68,7 @@ impl Catalog {
             },
             is_deleted: false,
             holds: [].into(),
+            original_ms: None,
             provenances: [].into(),
         };
         self.snapshots.insert(id, record);

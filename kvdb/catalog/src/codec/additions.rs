@@ -87,6 +87,10 @@ struct FourthLevel {
     hold_owners: BTreeMap<SnapshotId, BTreeMap<String, WorkOwner>>,
     identities: BTreeMap<VolumeId, crate::VolumeIdentity>,
     protection_details: BTreeMap<String, crate::ProtectionDetails>,
+    restored_from: BTreeMap<VolumeId, crate::VolumeIdentity>,
+    original_times: BTreeMap<SnapshotId, u64>,
+    schedule_rates: BTreeMap<String, u64>,
+    repository_health: BTreeMap<String, crate::RepositoryHealth>,
 }
 
 impl FourthLevel {
@@ -104,6 +108,15 @@ impl FourthLevel {
                 (it.ownership != crate::Ownership::default()).then(|| it.ownership.clone())
             }),
             identities: column(volumes, |it| it.identity),
+            restored_from: column(volumes, |it| it.restored_from),
+            original_times: column(&catalog.snapshots, |it| it.original_ms),
+            schedule_rates: (catalog.schedules.iter())
+                .filter_map(|(name, it)| Some((name.clone(), it.bytes_per_second_max?)))
+                .collect(),
+            repository_health: (catalog.repositories.iter())
+                .filter(|(_, it)| it.health != crate::RepositoryHealth::default())
+                .map(|(name, it)| (name.clone(), it.health.clone()))
+                .collect(),
             protection_details: (catalog.far.protections.iter())
                 .filter(|(_, it)| it.details != crate::ProtectionDetails::default())
                 .map(|(name, it)| (name.clone(), it.details.clone()))
@@ -217,6 +230,7 @@ impl Additions {
         for (id, snapshot) in &mut self.snapshots {
             snapshot.holds = self.third.holds.remove(id).unwrap_or_default();
             snapshot.provenances = self.third.provenances.remove(id).unwrap_or_default();
+            snapshot.original_ms = self.fourth.original_times.remove(id);
             let mut owners = self.fourth.hold_owners.remove(id).unwrap_or_default();
             for (tag, hold) in &mut snapshot.holds {
                 hold.owner = owners.remove(tag);
@@ -232,7 +246,15 @@ impl Additions {
                 .remove(name)
                 .unwrap_or_default();
         }
+        for (name, repository) in &mut self.third.repositories {
+            repository.health = self
+                .fourth
+                .repository_health
+                .remove(name)
+                .unwrap_or_default();
+        }
         for (name, schedule) in &mut self.schedules {
+            schedule.bytes_per_second_max = self.fourth.schedule_rates.remove(name);
             schedule.space_bytes_max = self.third.budgets.remove(name);
             schedule.has_adopted_set = self.third.adopted_sets.contains(name);
         }
@@ -290,6 +312,7 @@ impl Additions {
             volume.is_loss_acknowledged = self.fourth.acknowledged_losses.contains_key(id);
             volume.published_revision = self.fourth.published_revisions.remove(id);
             volume.identity = self.fourth.identities.remove(id);
+            volume.restored_from = self.fourth.restored_from.remove(id);
             volume.ownership = self.fourth.ownerships.remove(id).unwrap_or_default();
             volume.unprotected_total = self
                 .fourth

@@ -26,15 +26,24 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             // A released form, with a value that released versions can't decode.
-            Schedule(Sc::Create { plan, .. } | Sc::Prune { plan, .. })
-                if plan.repository().is_some() =>
-            {
-                Level::THIRD
-            }
-            Job(J::Move {
-                step: MoveStep::Evict,
-                ..
-            }) => Level::FOURTH,
+            Schedule(
+                Sc::Create {
+                    plan,
+                    bytes_per_second_max: None,
+                    ..
+                }
+                | Sc::Prune { plan, .. },
+            ) if plan.repository().is_some() => Level::THIRD,
+            Job(
+                J::Move {
+                    step: MoveStep::Evict,
+                    ..
+                }
+                | J::Received {
+                    step: crate::IntakeStep::FinishFrom { .. },
+                    ..
+                },
+            ) => Level::FOURTH,
             Command::Upkeep(command)
                 if matches!(
                     **command,
@@ -44,6 +53,7 @@ impl Command {
                 Level::FOURTH
             }
             Far(command) => command.level(),
+            Repository(command) => command.level(),
             _ => Form::of(self.clone()).level(),
         }
     }
@@ -258,7 +268,7 @@ forms! {
         FailSnapshot(snapshot: SnapshotId, why: String)
             = [Snapshot(S::Fail { snapshot, why })];
         CreateSchedule(name: String, plan: Box<SchedulePlan>, replaces: bool)
-            = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max: None })];
+            = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max: None, bytes_per_second_max: None })];
         DeleteSchedule(name: String)
             = [Schedule(Sc::Delete { name })];
         SuspendSchedule(name: String, is_suspended: bool)
@@ -298,7 +308,7 @@ forms! {
         DeleteHeldSnapshot(name: String)
             = [Snapshot(S::DeleteHeld { name })];
         CreateScheduleWithin(name: String, plan: Box<SchedulePlan>, replaces: bool, bytes: u64)
-            = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max: Some(bytes) })];
+            = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max: Some(bytes), bytes_per_second_max: None })];
         Receive(plan: Box<crate::IntakePlan>)
             = [Job(J::Receive { plan })];
         Received(job: JobId, fence: u64, step: crate::IntakeStep)
@@ -332,6 +342,8 @@ forms! {
         PublishFor(volume: VolumeId, node: NodeId, shared: bool, read_only: bool, owner: crate::Owner)
             = [Volume(V::PublishFor { volume, node, shared, read_only, owner })];
         Owned(owner: Box<crate::WorkOwner>, command: crate::OwnedCommand) = [Command::Owned(owner, command)];
+        CreateLimitedSchedule(name: String, plan: Box<SchedulePlan>, replaces: bool, space_bytes_max: Option<u64>, rate: u64)
+            = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max, bytes_per_second_max: Some(rate) })];
     }
 }
 

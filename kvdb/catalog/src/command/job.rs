@@ -1,8 +1,9 @@
 //! Commands about jobs. A restore's job begins with [`super::SnapshotCommand::Restore`].
 
-use crate::record::{IntakePlan, JobId, JobStage};
+use crate::record::{IntakePlan, JobId, JobStage, VolumeIdentity};
 use isthmus_engine::{NodeId, VolumeId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// About a job. A command with a `fence` is refused unless the job is running and has that fencing number.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,5 +125,14 @@ pub enum IntakeStep {
     Finish {
         /// A remark that the job shows; may be empty.
         note: String,
+    },
+    /// The same, and records where the content came from. Level 4.
+    FinishFrom {
+        /// The remark.
+        note: String,
+        /// See [`crate::VolumeRecord::restored_from`].
+        originals: BTreeMap<VolumeId, VolumeIdentity>,
+        /// See [`crate::SnapshotRecord::original_ms`].
+        original_ms: Option<u64>,
     },
 }

@@ -1,6 +1,7 @@
-//! Commands about repositories and their jobs. All need level 3.
+//! Commands about repositories and their jobs.
 
-use crate::record::{BackupPoint, ClientFiles, JobId, RepositorySettings};
+use crate::level::Level;
+use crate::record::{BackupPoint, CheckPlan, ClientFiles, JobId, RepositorySettings};
 use isthmus_engine::VolumeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,6 +89,61 @@ pub enum RepositoryCommand {
         /// The job's rate limit.
         bytes_per_second_max: Option<u64>,
     },
+    /// [`RepositoryCommand::Finish`], from level 4.
+    FinishWith {
+        /// The job.
+        job: JobId,
+        /// Its fencing number.
+        fence: u64,
+        /// What came of it.
+        result: TaskResult,
+        /// The part that level 3 lacks.
+        findings: TaskFindings,
+    },
+    /// A worker has met damage in the repository of its job.
+    Suspect {
+        /// The job, which may have ended.
+        job: JobId,
+        /// For people.
+        damage: String,
+    },
+    /// Adds a repository or changes it, with its automatic checks.
+    Configure {
+        /// Its name.
+        name: String,
+        /// How to open it.
+        settings: RepositorySettings,
+        /// Whether it is new.
+        creates: bool,
+        /// The plan.
+        plan: CheckPlan,
+    },
+    /// Begins an automatic check, if one is due.
+    CheckIfDue {
+        /// Of which repository.
+        name: String,
+    },
+}
+
+impl RepositoryCommand {
+    pub(crate) fn level(&self) -> Level {
+        match self {
+            Self::FinishWith { .. }
+            | Self::Suspect { .. }
+            | Self::Configure { .. }
+            | Self::CheckIfDue { .. } => Level::FOURTH,
+            _ => Level::THIRD,
+        }
+    }
+}
+
+/// A job's findings about single volumes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskFindings {
+    /// The volumes that a partial backup lacks.
+    pub left_out: BTreeSet<VolumeId>,
+    /// Lost backups that can be restored again.
+    pub found: BTreeMap<VolumeId, BackupPoint>,
 }
 
 /// What a worker reports at the end of its job.

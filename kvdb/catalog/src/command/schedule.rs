@@ -18,6 +18,8 @@ pub enum ScheduleCommand {
         replaces: bool,
         /// See [`crate::ScheduleRecord::space_bytes_max`]. Level 3.
         space_bytes_max: Option<u64>,
+        /// See [`crate::ScheduleRecord::bytes_per_second_max`]. Level 4.
+        bytes_per_second_max: Option<u64>,
     },
     /// Deletes a schedule. Its snapshots stay, and belong to no schedule from now on.
     Delete {

@@ -18,6 +18,9 @@ pub struct RepositoryRecord {
     pub pruned_ms: Option<u64>,
     /// The live volumes that were backed up to it, or were meant to be.
     pub volumes: OrdMap<VolumeId, VolumeBackups>,
+    /// Empty below level 4, and stored apart from this released form.
+    #[serde(skip)]
+    pub health: super::RepositoryHealth,
 }
 
 /// Where a repository is, and how to open it.

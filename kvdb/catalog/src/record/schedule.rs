@@ -29,6 +29,9 @@ pub struct ScheduleRecord {
     /// schedule. Stored apart from the released form.
     #[serde(skip)]
     pub has_adopted_set: bool,
+    /// The rate limit of its backups; zero for full speed. None below level 4, and stored apart from the released form.
+    #[serde(skip)]
+    pub bytes_per_second_max: Option<u64>,
 }
 
 impl ScheduleRecord {

@@ -27,6 +27,9 @@ pub struct SnapshotRecord {
     /// For members that were imported: the snapshots that they are copies of. Stored like `holds`.
     #[serde(skip)]
     pub provenances: BTreeMap<VolumeId, Provenance>,
+    /// For an import: when its original was taken. A cluster that was rolled back uses its snapshots' ids again. Stored like `holds`.
+    #[serde(skip)]
+    pub original_ms: Option<u64>,
 }
 
 /// Keeps a snapshot from being deleted, and its deleted volumes from being erased.

@@ -111,6 +111,8 @@ pub struct VolumeRecord {
     pub ownership: super::Ownership,
     /// Set when it joins a protection, or receives a point. A member without one may be a copy that an earlier level has made.
     pub identity: Option<super::VolumeIdentity>,
+    /// The other volume whose backup it was last restored from. `created_ms` is zero if version 0.3 wrote that backup.
+    pub restored_from: Option<super::VolumeIdentity>,
 }
 
 impl VolumeRecord {

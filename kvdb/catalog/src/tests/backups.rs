@@ -1,5 +1,7 @@
 //! A backup's job owns its snapshot, and leaves none behind that no volume needs.
 
+mod health;
+
 use super::jobs::cancel;
 use super::snapshots::{Word, delete, word};
 use super::*;
@@ -188,6 +190,7 @@ fn a_schedule_of_backups_is_never_sent_to_version_0_2() {
         name: "nightly".to_owned(),
         plan,
         replaces: false,
+        bytes_per_second_max: None,
         space_bytes_max: None,
     };
     assert_eq!(Command::Schedule(create).level(), Level::THIRD);

@@ -113,10 +113,12 @@ async fn list_one(
             name: name.to_owned(),
             settings: Box::new(record.settings.clone()),
             prefix: prefix.clone(),
+            shares_volumes: true,
             after: list.items.last().map(|it| (it.time_ms, it.id.clone())),
         };
         let RepositoryReply::Backups {
-            items,
+            mut items,
+            volumes,
             has_more,
             foreign,
             unreadable,
@@ -124,6 +126,7 @@ async fn list_one(
         else {
             return Err("a node gave an unexpected answer".to_owned());
         };
+        volumes.add_to(&mut items);
         let is_last = !has_more || items.is_empty();
         list.items.extend(items);
         (list.foreign, list.unreadable) = (foreign, unreadable);

@@ -6,8 +6,9 @@ use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::backups::choice;
-use isthmus_api::{Backup, endpoints};
+use isthmus_api::{Backup, BackupVolume, endpoints};
 use isthmus_catalog::{Answer, RepositoryCommand, RepositoryTask};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Handler for endpoints::list_backups {
@@ -17,6 +18,9 @@ impl Handler for endpoints::list_backups {
             asking::list(&api.cluster, &facts, self.query.repository.as_deref(), None).await?;
         if let Some(name) = &self.query.volume {
             list.items.retain(|it| it.volume(name).is_some());
+        }
+        if self.query.brief {
+            abridge(&mut list.items);
         }
         Ok(list)
     }
@@ -53,5 +57,23 @@ async fn find(api: &Api, id: &str, repository: Option<&str>) -> Result<Backup, H
     match list.problems.first_key_value() {
         Some((name, why)) if list.items.is_empty() => Err(asking::unlisted(name, why)),
         _ => Ok(choice::by_id(&list.items, id)?.clone()),
+    }
+}
+
+/// Equal volumes stay shared.
+fn abridge(backups: &mut [Backup]) {
+    let mut known = BTreeMap::new();
+    for volume in backups.iter_mut().flat_map(|it| &mut it.volumes) {
+        // The original is kept, so that its address is not used again.
+        let (_, brief) = known.entry(Arc::as_ptr(volume)).or_insert_with(|| {
+            let brief = BackupVolume {
+                name: volume.name.clone(),
+                bytes: volume.bytes,
+                block_bytes: volume.block_bytes,
+                ..BackupVolume::default()
+            };
+            (Arc::clone(volume), Arc::new(brief))
+        });
+        *volume = Arc::clone(brief);
     }
 }

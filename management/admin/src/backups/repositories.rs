@@ -12,7 +12,7 @@ use isthmus_advice::observation::reports;
 use isthmus_api::{
     ApiError, RepositoryAccess, RepositoryDeleted, RepositoryList, RepositoryOpened, endpoints,
 };
-use isthmus_catalog::{Command, RepositoryCommand};
+use isthmus_catalog::{CheckPlan, Command, Level, RepositoryCommand};
 use isthmus_control::jobs::repository::data_nodes;
 use isthmusd_workers::repositories::messages::{RepositoryCall, RepositoryReply};
 use std::sync::Arc;
@@ -71,7 +71,7 @@ async fn open(
     api: &Api,
     (call, reason): (&Call, &str),
     name: String,
-    access: RepositoryAccess,
+    mut access: RepositoryAccess,
     creates: bool,
 ) -> Result<RepositoryOpened, HttpError> {
     let (cause, cluster) = (call.cause(reason)?, api.cluster.as_ref());
@@ -79,8 +79,38 @@ async fn open(
         cluster.confirmed(DECIDED_WITHIN),
         gather::facts_of_nodes(cluster)
     );
-    let (catalog, mut initialized) = (catalog?, false);
+    let (catalog, mut initialized, mut restore_only) = (catalog?, false, None);
     check_level(&catalog)?;
+    let checks = (
+        access.check_every_seconds.take(),
+        access.check_read_per_mille.take(),
+    );
+    if checks.1 > Some(1000) {
+        return Err(HttpError::field("check_read_per_mille", "use 0 to 1000"));
+    }
+    if catalog.level < Level::FOURTH
+        && (checks != (None, None)
+            || access
+                .virtual_hosted
+                .or(access.unconditional_writes)
+                .is_some())
+    {
+        let error = ApiError::new(
+            "the settings for checks, addressing and unconditional writes need level 4",
+        );
+        return Err(HttpError::conflict(error.next(
+            "install this version on all nodes, then run domain-ctl upgrade finish",
+        )));
+    }
+    let known_checks = catalog
+        .repositories
+        .get(&name)
+        .map(|it| it.health.checks)
+        .unwrap_or_default();
+    let plan = CheckPlan {
+        every_seconds: checks.0.unwrap_or(known_checks.every_seconds),
+        read_per_mille: checks.1.unwrap_or(known_checks.read_per_mille),
+    };
     if earlier(&catalog, call.id).is_none() {
         let (known, verb) = match creates {
             true => (
@@ -101,8 +131,12 @@ async fn open(
         let reply = asking::ask(cluster, &facts, data_nodes(&catalog, &reports), question).await;
         let error = ApiError::new(format!("repository {name} was not {verb}"));
         let (name, settings) = match reply {
-            Ok(RepositoryReply::Opened { settings, is_new }) => {
-                initialized = is_new;
+            Ok(RepositoryReply::Opened {
+                settings,
+                is_new,
+                restore_only: why,
+            }) => {
+                (initialized, restore_only) = (is_new, why);
                 (name.clone(), *settings)
             }
             Ok(_) => {
@@ -113,6 +147,12 @@ async fn open(
             Err(why) => return Err(HttpError::conflict(error.because(why))),
         };
         let command = match creates {
+            _ if plan != known_checks => RepositoryCommand::Configure {
+                name,
+                settings,
+                creates,
+                plan,
+            },
             true => RepositoryCommand::Create { name, settings },
             false => RepositoryCommand::Change { name, settings },
         };
@@ -123,5 +163,6 @@ async fn open(
     Ok(RepositoryOpened {
         repository,
         initialized,
+        restore_only,
     })
 }

@@ -1,16 +1,18 @@
-//! Beginning a restore from a backup.
+//! Planning and beginning a restore from a backup.
 
 use super::asking;
-use crate::access::DECIDED_WITHIN;
+use crate::access::{ClusterAccess, DECIDED_WITHIN};
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
 use crate::handler::{Call, Handler, Reply};
 use crate::snapshots::restores::check_unused;
 use crate::{gather, room};
-use isthmus_advice::backups::restore;
+use isthmus_advice::backups::{planner, restore};
 use isthmus_advice::work_owners;
-use isthmus_api::{ApiError, endpoints};
-use isthmus_catalog::{Answer, Command, Destination, JobCommand};
+use isthmus_api::{ApiError, BackupChoice, RestoreBackup, RestoredVolume, endpoints};
+use isthmus_catalog::{
+    Answer, Catalog, Command, Destination, IntakePlan, IntakeSource, JobCommand, Request,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -22,29 +24,13 @@ impl Handler for endpoints::restore_backup {
         let prefix = wanted.backup.id.as_deref();
         let list = asking::list(&api.cluster, &facts, Some(&self.name), prefix).await?;
         let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
-        // An earlier try of this very request has created the volumes.
-        let is_repeat = earlier(&catalog, call.id).is_some();
-        wanted.in_place |= is_repeat;
-        let (plan, answer) = restore::plan(&catalog, &list, &wanted, facts.agreed_ms())?;
-        let existing = plan.volumes.iter().filter_map(|it| match it.destination {
-            Destination::Existing(id) if !is_repeat => Some(id),
-            _ => None,
-        });
-        let existing = BTreeSet::from_iter(existing);
-        room::for_snapshot(
-            cluster,
-            &catalog,
-            &existing,
-            "nothing was restored".to_owned(),
-        )
-        .await?;
-        if !is_repeat && existing.len() < plan.volumes.len() {
-            room::for_data(cluster, &catalog, "nothing was restored").await?;
+        let earlier = earlier(&catalog, call.id);
+        if let Some(answer) = earlier {
+            repeat(&catalog, answer, &mut wanted);
         }
-        for volume in existing.iter().filter(|_| !wanted.force) {
-            let name = &catalog.volumes[volume].name;
-            let error = ApiError::new(format!("volume {name} was not restored"));
-            check_unused(cluster, name, error).await?;
+        let (plan, answer) = restore::plan(&catalog, &list, &wanted, facts.agreed_ms())?;
+        if earlier.is_none() {
+            check(cluster, &catalog, std::slice::from_ref(&plan), wanted.force).await?;
         }
         let command = Command::Job(JobCommand::Receive {
             plan: Box::new(plan),
@@ -61,4 +47,93 @@ impl Handler for endpoints::restore_backup {
         })?;
         Ok(restore::begun(&catalog, job, answer))
     }
+}
+
+impl Handler for endpoints::plan_restore {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
+        let (wanted, cluster) = (self.body, api.cluster.as_ref());
+        let cause = call.cause(&wanted.restore.reason)?;
+        let facts = Arc::new(gather::facts_of_nodes(cluster).await);
+        let list = asking::list(
+            &api.cluster,
+            &facts,
+            Some(&self.name),
+            wanted.restore.backup.id.as_deref(),
+        )
+        .await?;
+        let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
+        let (plan, jobs) = planner::plan(&catalog, &list, &wanted, facts.agreed_ms())?;
+        check(cluster, &catalog, &jobs, wanted.restore.force).await?;
+        for job in jobs {
+            let command = Command::Job(JobCommand::Receive {
+                plan: Box::new(job),
+            });
+            let trial = Request {
+                id: call.id,
+                cause: cause.clone(),
+                command,
+            };
+            if let Answer::Refused(refusal) = Catalog::clone(&catalog).apply(&trial) {
+                return Err(refusal.into());
+            }
+        }
+        Ok(plan)
+    }
+}
+
+/// An earlier try of this very request has created the volumes, so the plan must be the one that it made.
+fn repeat(catalog: &Catalog, earlier: &Answer, wanted: &mut RestoreBackup) {
+    if let Answer::Volume(first) = earlier
+        && let Some(intake) = catalog
+            .jobs
+            .restore_of(*first)
+            .and_then(|(_, it)| it.intake())
+        && let IntakeSource::Backup { backup, .. } = &intake.source
+    {
+        wanted.in_place = true;
+        wanted.backup = BackupChoice {
+            id: Some(backup.clone()),
+            ..BackupChoice::default()
+        };
+        // A single new volume may have got its source by a guess.
+        if let [RestoredVolume { from, .. }] = &mut wanted.volumes[..] {
+            *from = intake
+                .volumes
+                .values()
+                .next()
+                .map(|it| it.name_in_source.clone());
+        }
+    }
+}
+
+/// Refuses if a disk lacks room, or a volume to be overwritten is in use.
+async fn check(
+    cluster: &dyn ClusterAccess,
+    catalog: &Catalog,
+    jobs: &[IntakePlan],
+    force: bool,
+) -> Result<(), HttpError> {
+    let (mut existing, mut has_new) = (BTreeSet::new(), false);
+    for volume in jobs.iter().flat_map(|it| &it.volumes) {
+        match volume.destination {
+            Destination::Existing(id) => _ = existing.insert(id),
+            Destination::New(_) => has_new = true,
+        }
+    }
+    room::for_snapshot(
+        cluster,
+        catalog,
+        &existing,
+        "nothing was restored".to_owned(),
+    )
+    .await?;
+    if has_new {
+        room::for_data(cluster, catalog, "nothing was restored").await?;
+    }
+    for volume in existing.iter().filter(|_| !force) {
+        let name = &catalog.volumes[volume].name;
+        let error = ApiError::new(format!("volume {name} was not restored"));
+        check_unused(cluster, name, error).await?;
+    }
+    Ok(())
 }

@@ -1,14 +1,13 @@
 //! Which volumes and which backup a request means.
 
+use super::origin::{self, Version};
 use crate::facts::volume_named;
 use crate::rejection::{Rejection, RejectionKind};
-use isthmus_api::{
-    ApiError, Backup, BackupChoice, BackupVolume, CreateBackup, RestoredVolume, timestamp,
-};
+use isthmus_api::{ApiError, Backup, BackupChoice, CreateBackup, RestoredVolume, timestamp};
 use isthmus_catalog::{Catalog, ClientFiles, Subjects};
 use isthmus_control::schedules::subjects;
 use isthmus_engine::VolumeId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A shorter prefix would too easily be a typing error that matches.
 const PREFIX_LETTERS_MIN: usize = 4;
@@ -103,7 +102,11 @@ pub fn by_id<'a>(backups: &'a [Backup], prefix: &str) -> Result<&'a Backup, Reje
         ));
     }
     let lower = prefix.to_ascii_lowercase();
-    match Vec::from_iter(backups.iter().filter(|it| it.id.starts_with(&lower)))[..] {
+    let mut found = Vec::from_iter(backups.iter().filter(|it| it.id.starts_with(&lower)));
+    if found.is_empty() {
+        found.extend(backups.iter().filter(|it| it.has_id(&lower)));
+    }
+    match found[..] {
         [one] => Ok(one),
         [] => Err(not_found(ApiError::new(format!(
             "backup {prefix:.64} not found"
@@ -119,16 +122,11 @@ pub fn by_id<'a>(backups: &'a [Backup], prefix: &str) -> Result<&'a Backup, Reje
     }
 }
 
-/// The backup to restore, and its volume for each of the `wanted` ones.
-///
-/// # Errors
-/// If no backup is eligible.
-pub fn for_restore<'a>(
-    catalog: &Catalog,
+/// The versions under each name in the backups that the ID and the cluster allow.
+pub(super) fn candidates<'a>(
     backups: &'a [Backup],
     choice: &BackupChoice,
-    wanted: &[RestoredVolume],
-) -> Result<(&'a Backup, Vec<&'a BackupVolume>), Rejection> {
+) -> Result<BTreeMap<&'a str, Vec<Version<'a>>>, Rejection> {
     let candidates = match &choice.id {
         Some(_) if choice.as_of_ms.is_some() || choice.previous > 0 => {
             return Err(Rejection::field(
@@ -139,8 +137,39 @@ pub fn for_restore<'a>(
         Some(id) => std::slice::from_ref(by_id(backups, id)?),
         None => backups,
     };
-    let known = candidates.iter().flat_map(|it| &it.volumes);
-    let known = BTreeSet::from_iter(known.map(|it| it.name.as_str()));
+    let all = origin::by_name(candidates, choice);
+    if let Some(cluster) = choice.cluster.as_ref().filter(|_| all.is_empty()) {
+        let known = BTreeSet::from_iter(
+            candidates
+                .iter()
+                .map(|it| format!("{} (id {})", it.cluster, it.cluster_id)),
+        );
+        let error = ApiError::new(format!("no backup is from cluster {cluster:.100}"));
+        return Err(not_found(error.because(format!(
+            "the clusters are: {}",
+            some_of(&Vec::from_iter(known.iter().map(String::as_str)))
+        ))));
+    }
+    Ok(all)
+}
+
+/// Drops the versions that are too new for the choice.
+pub(super) fn apply(choice: &BackupChoice, history: &mut Vec<Version<'_>>) {
+    history.retain(|it| choice.as_of_ms.is_none_or(|ms| it.backup.time_ms <= ms));
+    history.truncate(history.len().saturating_sub(choice.previous as usize));
+}
+
+/// A version for each of the `wanted` volumes, all in one backup. At least one is wanted.
+///
+/// # Errors
+/// If no backup is eligible, or a name is ambiguous.
+pub(super) fn for_restore<'a>(
+    catalog: &Catalog,
+    all: &BTreeMap<&'a str, Vec<Version<'a>>>,
+    choice: &BackupChoice,
+    wanted: &[RestoredVolume],
+) -> Result<Vec<Version<'a>>, Rejection> {
+    let known = BTreeSet::from_iter(all.keys().copied());
     let mut names = Vec::new();
     for volume in wanted {
         let name = volume.from.as_ref().unwrap_or(&volume.name);
@@ -154,15 +183,29 @@ pub fn for_restore<'a>(
                 .ok_or_else(|| unknown_volume(name, choice, &known))?,
         );
     }
-    let chosen = choice.by_time(candidates, &names);
-    let chosen = chosen.ok_or_else(|| none_eligible(candidates, choice, &names))?;
-    Ok((
-        chosen,
-        names
-            .iter()
-            .filter_map(|name| chosen.volume(name))
-            .collect(),
-    ))
+    let mut common = origin::history(catalog, names[0], &all[names[0]])?;
+    for name in &names[1..] {
+        let history = origin::history(catalog, name, &all[name])?;
+        let ids = BTreeSet::from_iter(history.iter().map(|it| &it.backup.id));
+        common.retain(|it| ids.contains(&it.backup.id));
+    }
+    let times = Vec::from_iter(common.iter().map(|it| it.backup.time_ms));
+    apply(choice, &mut common);
+    let backup = common
+        .last()
+        .ok_or_else(|| none_eligible(&times, choice, &names))?
+        .backup;
+    let volumes = names.iter().filter_map(|name| backup.volume(name));
+    Ok(volumes.map(|volume| Version { backup, volume }).collect())
+}
+
+pub(super) fn some_of(names: &[&str]) -> String {
+    let more = if names.len() > NAMED_MAX {
+        ", and more"
+    } else {
+        ""
+    };
+    names[..names.len().min(NAMED_MAX)].join(", ") + more
 }
 
 fn unknown_volume(name: &str, choice: &BackupChoice, known: &BTreeSet<&str>) -> Rejection {
@@ -170,27 +213,18 @@ fn unknown_volume(name: &str, choice: &BackupChoice, known: &BTreeSet<&str>) -> 
         Some(id) => format!("backup {id} has no volume {name:.100}"),
         None => format!("no backup has a volume {name:.100}"),
     });
-    let named = Vec::from_iter(known.iter().copied().take(NAMED_MAX)).join(", ");
-    let more = if known.len() > NAMED_MAX {
-        ", and more"
-    } else {
-        ""
-    };
+    let named = some_of(&Vec::from_iter(known.iter().copied()));
     match known.is_empty() {
         true => not_found(error.because("the repository has no backups")),
         false => not_found(
             error
-                .because(format!("there are {named}{more}"))
+                .because(format!("there are {named}"))
                 .next("name the one to restore with --volume"),
         ),
     }
 }
 
-fn none_eligible(backups: &[Backup], choice: &BackupChoice, names: &[&str]) -> Rejection {
-    let with_all = backups
-        .iter()
-        .filter(|it| names.iter().all(|name| it.volume(name).is_some()));
-    let times = Vec::from_iter(with_all.map(|it| it.time_ms));
+fn none_eligible(times: &[u64], choice: &BackupChoice, names: &[&str]) -> Rejection {
     let in_time = times
         .iter()
         .filter(|ms| choice.as_of_ms.is_none_or(|it| **ms <= it))
@@ -207,11 +241,11 @@ fn none_eligible(backups: &[Backup], choice: &BackupChoice, names: &[&str]) -> R
             choice.previous
         ),
     };
-    let shown = names[..names.len().min(NAMED_MAX)].join(", ");
+    let shown = some_of(names);
     not_found(ApiError::new(format!("no backup of {shown} is eligible")).because(why))
 }
 
-fn not_found(mut error: ApiError) -> Rejection {
+pub(super) fn not_found(mut error: ApiError) -> Rejection {
     if error.next.is_empty() {
         error = error.next("see domain-ctl get backups");
     }

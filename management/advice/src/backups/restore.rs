@@ -1,14 +1,13 @@
 //! Plans a restore from a backup.
 
 use super::choice;
+use super::origin::{self, SKEW_MS, Version};
 use crate::descriptions;
 use crate::rejection::Rejection;
-use isthmus_api::{ApiError, Backup, BackupList, BackupRestoreBegun, BackupVolume, RestoreBackup};
+use isthmus_api::{ApiError, BackupList, BackupRestoreBegun, BackupVolume, RestoreBackup};
 use isthmus_catalog::{Catalog, Destination, IntakePlan, IntakeSource, JobId, PlannedVolume};
 use isthmus_transfer::VolumeDescription;
-
-/// Clocks that differ by less count as the same.
-const SKEW_MS: u64 = 60_000;
+use std::collections::BTreeMap;
 
 /// The job's arguments, and the answer that [`begun`] completes.
 ///
@@ -23,13 +22,39 @@ pub fn plan(
     if wanted.volumes.is_empty() {
         return Err(Rejection::field("volumes", "name at least one volume"));
     }
-    let (backup, sources) =
-        choice::for_restore(catalog, &list.items, &wanted.backup, &wanted.volumes)?;
-    let (mut volumes, mut notes) = (Vec::new(), Vec::new());
+    let all = choice::candidates(&list.items, &wanted.backup)?;
+    let sources = choice::for_restore(catalog, &all, &wanted.backup, &wanted.volumes)?;
+    let (plan, mut answer) = from_versions(catalog, &all, &sources, wanted, now_ms)?;
+    let (backup, notes) = (sources[0].backup, &mut answer.notes);
     if list.unreadable > 0 && wanted.backup.id.is_none() {
         notes.push(format!(
             "{} of the repository's snapshots can't be read, and may be newer backups: run domain-ctl check repository {}",
             list.unreadable, backup.repository
+        ));
+    }
+    Ok((plan, answer))
+}
+
+/// The same once each wanted volume has its source among `all` versions.
+pub(super) fn from_versions(
+    catalog: &Catalog,
+    all: &BTreeMap<&str, Vec<Version<'_>>>,
+    sources: &[Version<'_>],
+    wanted: &RestoreBackup,
+    now_ms: u64,
+) -> Result<(IntakePlan, BackupRestoreBegun), Rejection> {
+    let (backup, mut volumes, mut notes) = (sources[0].backup, Vec::new(), Vec::new());
+    if backup.damaged {
+        notes.push(format!(
+            "the last check found backup {:.8} damaged; --previous or --backup chooses another",
+            backup.id
+        ));
+    }
+    if !backup.left_out.is_empty() {
+        notes.push(format!(
+            "backup {:.8} is partial: it lacks {}",
+            backup.id,
+            backup.left_out.join(", ")
         ));
     }
     if backup.time_ms > now_ms + SKEW_MS && wanted.backup.id.is_none() {
@@ -38,27 +63,17 @@ pub fn plan(
             backup.id
         ));
     }
-    for (target, source) in wanted.volumes.iter().zip(sources) {
-        let name = &target.name;
+    for (target, &version) in wanted.volumes.iter().zip(sources) {
+        let (name, source) = (&target.name, version.volume);
         let refusal = |why: String, next: &str| {
             let error = ApiError::new(format!("volume {name} was not restored"));
             Err(Rejection::conflict(error.because(why).next(next)))
         };
-        let ours = format!("{:016x}", catalog.cluster_id);
-        let is_own = |it: &Backup| it.cluster_id == ours && it.volume(&source.name).is_some();
-        if wanted.backup.id.is_none() && !is_own(backup) && list.items.iter().any(is_own) {
-            let why = format!(
-                "backup {:.8} of {} is from cluster {} (id {}), and this cluster has backups of that name too",
-                backup.id, source.name, backup.cluster, backup.cluster_id
-            );
-            if catalog.volumes.named(name).is_some() {
-                return refusal(
-                    why,
-                    "name the backup with --backup; domain-ctl get backups lists them",
-                );
-            }
-            notes.push(why);
-        }
+        let namesakes = &all[source.name.as_str()];
+        notes.extend(origin::namesake_note(version, namesakes));
+        notes.extend(origin::continuation_note(version, namesakes));
+        let is_decided =
+            wanted.backup.id.is_some() || wanted.backup.cluster.is_some() || source.name != *name;
         let destination = match catalog.volumes.named(name) {
             Some(_) if !wanted.in_place => {
                 let next = "choose a new name, or overwrite it with --in-place";
@@ -71,7 +86,12 @@ pub fn plan(
                 );
                 return refusal(why, "restore it under a new name");
             }
-            Some((id, _)) => Destination::Existing(id),
+            Some((id, _)) => {
+                if !is_decided {
+                    origin::check_overwrite(catalog, id, version, namesakes)?;
+                }
+                Destination::Existing(id)
+            }
             None => {
                 let mut description = description(source);
                 description.labels = target.labels.clone().unwrap_or(description.labels);
@@ -80,12 +100,7 @@ pub fn plan(
                 Destination::New(volume)
             }
         };
-        if wanted
-            .volumes
-            .iter()
-            .any(|it| it.name == *name && it.from.is_none())
-            && source.name != *name
-        {
+        if target.from.is_none() && source.name != *name {
             notes.push(format!("volume {name} gets the content of {}", source.name));
         }
         volumes.push(PlannedVolume {
@@ -111,6 +126,7 @@ pub fn plan(
         job: String::new(),
         backup: backup.id.clone(),
         time_ms: backup.time_ms,
+        cluster: backup.cluster.clone(),
         volumes: wanted.volumes.iter().map(|it| it.name.clone()).collect(),
         before: None,
         notes,
@@ -138,10 +154,11 @@ pub fn begun(catalog: &Catalog, job: JobId, mut answer: BackupRestoreBegun) -> B
 fn description(volume: &BackupVolume) -> VolumeDescription {
     VolumeDescription {
         name: volume.name.clone(),
-        id: 0,
+
         bytes: volume.bytes,
         block_bytes: volume.block_bytes,
         labels: volume.labels.clone(),
         policy: volume.policy.clone(),
+        ..VolumeDescription::default()
     }
 }

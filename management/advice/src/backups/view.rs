@@ -1,5 +1,6 @@
 //! Repositories and the volumes' newest backups, as the API shows them, and the warnings about them.
 
+use super::choice::some_of;
 use crate::facts::Facts;
 use crate::observation::reports;
 use crate::schedules;
@@ -8,11 +9,15 @@ use isthmus_api::{
 };
 use isthmus_catalog::{Catalog, JobId, JobOutcome, RepositoryRecord};
 use isthmus_control::jobs::repository::{Obstacle, able_nodes};
+use isthmus_control::schedules::{Calendar, subjects};
 use isthmus_engine::VolumeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A repository that is checked monthly gets no warning.
 const UNCHECKED_MS_MAX: u64 = 35 * 24 * 3_600_000;
+
+/// Some repositories are pruned only by restic, so the warning must not wait for our next prune.
+const FAILED_PRUNE_MS_MAX: u64 = 7 * 24 * 3_600_000;
 
 /// One repository.
 pub fn repository(name: &str, record: &RepositoryRecord) -> Repository {
@@ -32,7 +37,9 @@ pub fn repository(name: &str, record: &RepositoryRecord) -> Repository {
         bytes_per_second_max: settings.bytes_per_second_max,
         created_ms: record.created_ms,
         checked_ms: checked.map(|it| it.at_ms),
-        damage: checked.and_then(|it| it.damage.clone()),
+        damage: record.damage().map(str::to_owned),
+        check_every_seconds: record.health.checks.every_seconds,
+        check_read_per_mille: record.health.checks.read_per_mille,
         volumes: u32::try_from(times.len()).unwrap_or(u32::MAX),
         newest_backup_ms: times.into_iter().max(),
     }
@@ -41,7 +48,9 @@ pub fn repository(name: &str, record: &RepositoryRecord) -> Repository {
 /// A volume's newest backup in any repository.
 pub fn newest(catalog: &Catalog, id: VolumeId) -> Option<NewestBackup> {
     let (repository, point) = catalog.newest_backup(id)?;
+    let health = &catalog.repositories.get(repository)?.health;
     Some(NewestBackup {
+        in_doubt: health.suspicion.is_some() || health.failed_check.is_some(),
         volume: catalog.volumes.get(&id)?.name.clone(),
         repository: repository.to_owned(),
         id: point.id.clone(),
@@ -94,6 +103,9 @@ pub fn findings(facts: &Facts) -> Vec<Finding> {
                 format!("domain-ctl check repository {name} --read-data 5%"),
             );
         }
+        for (text, next) in health(facts, name, record) {
+            warn(text, next);
+        }
         for (job, volumes) in failed(catalog, record) {
             let why = match catalog
                 .jobs
@@ -118,6 +130,86 @@ pub fn findings(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
+/// The volumes that should have a backup in the repository by now, and have none.
+pub fn without_backup(
+    catalog: &Catalog,
+    name: &str,
+    record: &RepositoryRecord,
+    now_ms: u64,
+) -> BTreeSet<VolumeId> {
+    let failed = record.volumes.iter().filter(|(_, it)| it.failed.is_some());
+    let mut due = BTreeSet::from_iter(
+        failed
+            .map(|it| it.0)
+            .chain(record.health.lost.keys())
+            .copied(),
+    );
+    for schedule in catalog
+        .schedules
+        .values()
+        .filter(|it| it.plan.repository() == Some(name))
+    {
+        let plan = &schedule.plan;
+        let (Ok(calendar), Ok(found)) = (
+            Calendar::new(&plan.pace, &plan.time_zone),
+            subjects::find(catalog, &plan.subjects),
+        ) else {
+            continue;
+        };
+        let first_ms = |id: &VolumeId| {
+            calendar.next_after(catalog.volumes.get(id)?.created_ms.max(schedule.created_ms))
+        };
+        due.extend(
+            found
+                .volumes
+                .iter()
+                .filter(|it| first_ms(it).is_some_and(|it| it <= now_ms)),
+        );
+    }
+    due.retain(|id| record.volumes.get(id).is_none_or(|it| it.newest.is_none()));
+    due
+}
+
+/// The warnings and remedies for what jobs have found.
+fn health(facts: &Facts, name: &str, record: &RepositoryRecord) -> Vec<(String, String)> {
+    let (health, mut warnings) = (&record.health, Vec::new());
+    let failed_prune = health
+        .failed_prune
+        .as_ref()
+        .filter(|it| facts.now_ms.saturating_sub(it.at_ms) < FAILED_PRUNE_MS_MAX);
+    if let Some(it) = &health.suspicion {
+        warnings.push((
+            format!(
+                "a job found damage in repository {name}, so its backups may not restore: {}",
+                it.text
+            ),
+            format!("domain-ctl check repository {name}"),
+        ));
+    }
+    for (verb, failure) in [
+        ("check", health.failed_check.as_ref()),
+        ("prune", failed_prune),
+    ] {
+        warnings.extend(failure.map(|it| {
+            (
+                format!("the last {verb} of repository {name} failed: {}", it.text),
+                format!("remove the cause, then run domain-ctl {verb} repository {name}"),
+            )
+        }));
+    }
+    let lost = Vec::from_iter(
+        health
+            .lost
+            .keys()
+            .filter_map(|it| Some(facts.catalog.volumes.get(it)?.name.as_str())),
+    );
+    if !lost.is_empty() {
+        warnings.push((format!("the newest backup of {} in repository {name} is missing or damaged", some_of(&lost)),
+format!("back up again with domain-ctl backup volume; or put the files back, and run domain-ctl check repository {name}")));
+    }
+    warnings
+}
+
 /// The warning and the remedy when no node can decrypt a repository's secrets.
 pub fn lost_key(name: &str) -> (String, String) {
     (
@@ -131,7 +223,7 @@ pub fn lost_key(name: &str) -> (String, String) {
 /// What to do after a check has found damage.
 pub fn after_damage(name: &str) -> String {
     format!(
-        "back up the named volumes again, delete the damaged backups, then run domain-ctl prune repository {name} and domain-ctl check repository {name} --read-data 100%"
+        "put missing files back if you can, back up the volumes again, and run domain-ctl check repository {name}; delete only the backups that stay damaged, then run domain-ctl prune repository {name} and check again"
     )
 }
 

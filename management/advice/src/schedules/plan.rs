@@ -33,6 +33,11 @@ pub fn checked(
                 .to_owned(),
         ));
     }
+    if wanted.bytes_per_second_max.is_some() && wanted.repository.is_none() {
+        return Err(wrong(
+            "a rate limit is for backups: leave it out".to_owned(),
+        ));
+    }
     let pace = pace(wanted.every_seconds, wanted.cron)?;
     let zone = Some(wanted.time_zone.as_str()).filter(|it| !it.is_empty());
     let calendar = Calendar::new(&pace, zone.unwrap_or("UTC")).map_err(wrong)?;

@@ -127,6 +127,7 @@ pub fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
             monthly,
         },
         space_bytes_max: record.space_bytes_max,
+        bytes_per_second_max: record.bytes_per_second_max,
     }
 }
 

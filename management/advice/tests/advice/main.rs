@@ -7,4 +7,5 @@ mod far_copies;
 mod hand_overs;
 mod machines;
 mod released;
+mod restores;
 mod schedules;

@@ -19,7 +19,7 @@ pub const RETRY_HEADER: &str = "isthmus-retry";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// With the handshake, and from further away.
 const HTTPS_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-const ANSWER_BYTES_MAX: u64 = 64 << 20;
+const ANSWER_BYTES_MAX: u64 = 256 << 20;
 
 /// Whether requests to this address go through TLS.
 #[must_use]

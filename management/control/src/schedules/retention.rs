@@ -43,31 +43,54 @@ pub fn surplus_for_all(
     going
 }
 
-/// The backups that no rule names for any of their volumes, by their places in `backups`. That lists the times and the volumes,
-/// oldest first. A volume that later backups lack so keeps its last ones.
+/// A backup, as the keep rules see it.
+#[derive(Clone, Debug)]
+pub struct Candidate<V> {
+    /// The time of its data.
+    pub at_ms: u64,
+    /// Its volumes.
+    pub volumes: Vec<V>,
+    /// A damaged backup replaces no other (I22).
+    pub is_damaged: bool,
+}
+
+/// For each of the `backups`, which are oldest first, the volumes that a rule keeps in it. A volume that later backups lack so keeps its
+/// last ones.
 #[must_use]
-pub fn surplus_backups<V: Ord>(
+pub fn kept_volumes<V: Ord + Copy>(
     keep: Keep,
     calendar: &Calendar,
-    backups: &[(u64, Vec<V>)],
-) -> Vec<usize> {
-    let mut series: BTreeMap<&V, Vec<(SnapshotId, u64)>> = BTreeMap::new();
-    for ((at_ms, volumes), place) in backups.iter().zip(0..) {
-        for volume in volumes {
+    backups: &[Candidate<V>],
+) -> Vec<BTreeSet<V>> {
+    let mut series: BTreeMap<V, Vec<(SnapshotId, u64)>> = BTreeMap::new();
+    for (backup, place) in backups.iter().zip(0..) {
+        for volume in &backup.volumes {
             series
-                .entry(volume)
+                .entry(*volume)
                 .or_default()
-                .push((SnapshotId(place), *at_ms));
+                .push((SnapshotId(place), backup.at_ms));
         }
     }
-    let mut going = BTreeSet::from_iter((0..backups.len() as u64).map(SnapshotId));
-    for own in BTreeSet::from_iter(series.values()) {
-        let unnamed = surplus(keep, calendar, own);
-        for (id, _) in own.iter().filter(|(id, _)| !unnamed.contains(id)) {
-            going.remove(id);
+    // The volumes of a group share one series.
+    let mut groups: BTreeMap<_, Vec<V>> = BTreeMap::new();
+    for (volume, own) in series {
+        groups.entry(own).or_default().push(volume);
+    }
+    let mut kept = vec![BTreeSet::new(); backups.len()];
+    for (all, volumes) in groups {
+        let sound = Vec::from_iter(
+            all.iter()
+                .copied()
+                .filter(|it| !backups[it.0.0 as usize].is_damaged),
+        );
+        for own in [all, sound] {
+            let unnamed = surplus(keep, calendar, &own);
+            for (id, _) in own.iter().filter(|(id, _)| !unnamed.contains(id)) {
+                kept[id.0 as usize].extend(&volumes);
+            }
         }
     }
-    going.into_iter().map(|it| it.0 as usize).collect()
+    kept
 }
 
 /// Those that no rule names. `taken` has the ready ones with their times, oldest first. The newest always stays.

@@ -248,8 +248,17 @@ fn keep_rules_spare_the_last_backups_of_a_volume_that_later_ones_lack() {
         last: 2,
         ..Keep::default()
     };
-    assert_eq!(
-        retention::surplus_backups(keep, &calendar, &backups),
-        [0, 3]
-    );
+    let candidate = |(at_ms, volumes)| retention::Candidate {
+        at_ms,
+        volumes,
+        is_damaged: false,
+    };
+    let mut backups = Vec::from_iter(backups.into_iter().map(candidate));
+    let surplus = |backups: &[_]| {
+        let kept = retention::kept_volumes(keep, &calendar, backups);
+        Vec::from_iter((0..kept.len()).filter(|it| kept[*it].is_empty()))
+    };
+    assert_eq!(surplus(&backups), [0, 3]);
+    backups[4].is_damaged = true;
+    assert_eq!(surplus(&backups), [0], "a damaged backup replaces none");
 }

@@ -20,6 +20,7 @@ fn extend(catalog: &mut Catalog) -> Answer {
     let (cut, has_held) = (Some(Cut { position, bytes }), true);
     let record = SnapshotRecord {
         holds: [].into(),
+        original_ms: None,
         provenances: [].into(),
         name: format!("s{}", volume.0),
         created_ms: 0,

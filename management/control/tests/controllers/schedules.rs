@@ -23,6 +23,7 @@ fn create(last: u16) -> Command {
         }),
     };
     Command::Schedule(ScheduleCommand::Create {
+        bytes_per_second_max: None,
         space_bytes_max: None,
         name: "often".to_owned(),
         plan: Box::new(plan),

@@ -6,10 +6,12 @@ use super::{Commit, Rule, Sight};
 use crate::checkers::backups::check_holds;
 use crate::regions::content::{decode, difference};
 use crate::regions::operator::backups::{PASSWORD, REPOSITORY, URL};
-use crate::regions::plan::{Damage, Folder};
+use crate::regions::plan::Folder;
 use crate::regions::world::{ENDS, Handle, World};
 use bytes::Bytes;
-use isthmus_catalog::{BackupTask, Catalog, Intake, IntakeSource, JobOutcome, JobRecord};
+use isthmus_catalog::{
+    BackupTask, Catalog, Destination, Intake, IntakePlan, IntakeSource, JobOutcome, JobRecord,
+};
 use isthmus_repository::{Access, Backup, Credentials, Error, Meter, Repository, RestoreRequest};
 use isthmus_transfer::{Target, VolumeError};
 use isthmusd_workers::transfers::reading::ImageReader;
@@ -33,6 +35,8 @@ struct Taken {
     /// By the volumes' names.
     images: BTreeMap<String, Image>,
     is_scheduled: bool,
+    /// The cluster that took it.
+    end: usize,
 }
 
 impl World {
@@ -58,9 +62,34 @@ impl World {
             {
                 self.record_backup(commit, before, after);
             }
+            if let Some((task, JobOutcome::Failed(why))) = task(old).zip(outcome) {
+                self.check_failed_backup(commit.end, task, why);
+            }
             if let Some((intake, outcome)) = old.intake().zip(outcome) {
                 self.end_restore(commit, intake, outcome);
             }
+        }
+    }
+
+    /// A backup needs only its own snapshot, and not its base.
+    fn check_failed_backup(&mut self, end: usize, task: &BackupTask, why: &str) {
+        let holds = |node, volume| {
+            self.ends[end]
+                .cluster
+                .images_at(node, volume)
+                .iter()
+                .any(|it| Some(it.snapshot) == task.snapshot)
+        };
+        if why.contains("has not come here yet")
+            && self
+                .able_nodes(end)
+                .into_iter()
+                .any(|node| task.volumes.iter().all(|it| holds(node, *it)))
+        {
+            self.violate(
+                Rule::BackupProgress,
+                format!("{}: a node has the backup's snapshot, but {why}", ENDS[end]),
+            );
         }
     }
 
@@ -133,6 +162,7 @@ impl World {
         let taken = Taken {
             images: named.collect(),
             is_scheduled: task.schedule.is_some(),
+            end,
         };
         self.checkers.backups.taken.insert(id, taken);
     }
@@ -167,7 +197,43 @@ impl World {
                     ),
                 );
             }
+            JobOutcome::Failed(why)
+                if why.contains("--accept-damage") && self.bucket.state().damage.is_empty() =>
+            {
+                self.violate(
+                    Rule::Retry,
+                    format!("{}: in a sound store, {why}", ENDS[commit.end]),
+                );
+            }
             JobOutcome::Failed(_) | JobOutcome::Cancelled => {}
+        }
+    }
+
+    /// Checks the planner's own choice. Far copies and restored volumes have their originals' backups too, and are left out.
+    pub fn check_origins(&mut self, end: usize, catalog: &Catalog, plan: &IntakePlan) {
+        let IntakeSource::Backup { backup, .. } = &plan.source else {
+            return;
+        };
+        for planned in &plan.volumes {
+            if let Destination::Existing(id) = planned.destination
+                && catalog
+                    .volumes
+                    .get(&id)
+                    .is_some_and(|it| it.identity.is_none() && it.restored_from.is_none())
+                && let Some(taken) = self.checkers.backups.taken.get(backup)
+                && taken
+                    .images
+                    .get(&planned.name_in_source)
+                    .is_some_and(|it| (taken.end, it.volume) != (end, id))
+            {
+                self.violate(
+                    Rule::RestoreOrigin,
+                    format!(
+                        "{}: {id} gets another volume's data from backup {backup:.8}",
+                        ENDS[end]
+                    ),
+                );
+            }
         }
     }
 
@@ -199,10 +265,16 @@ impl World {
                     .filter(|it| it.set.is_some() && it.volumes.iter().any(|it| it.name == *name))
                     .count()
             };
+            let narrowed = listed
+                .iter()
+                .filter(|it| it.former_ids.iter().any(|it| it == id));
+            let still_held =
+                BTreeSet::from_iter(narrowed.flat_map(|it| &it.volumes).map(|it| &it.name));
             if !taken.is_scheduled
                 || taken
                     .images
                     .keys()
+                    .filter(|it| !still_held.contains(it))
                     .any(|it| kept(it) + forgotten.len() < self.plan.setup.keep.into())
             {
                 self.violate(
@@ -273,8 +345,15 @@ pub async fn audit(world: &Handle) -> BTreeSet<String> {
         }
     };
     for backup in &listed {
-        match compare(world, &repository, backup, taken.get(&backup.id)).await {
-            Ok(()) => drop(restorable.insert(backup.id.clone())),
+        match compare(
+            world,
+            &repository,
+            backup,
+            taken.get(backup.former_ids.first().unwrap_or(&backup.id)),
+        )
+        .await
+        {
+            Ok(()) => restorable.extend(backup.former_ids.iter().chain([&backup.id]).cloned()),
             Err(error) if damage.is_empty() => {
                 (world.violate(
                     Rule::BackupContent,
@@ -286,7 +365,7 @@ pub async fn audit(world: &Handle) -> BTreeSet<String> {
                 .await;
             }
             Err(error @ Error::Damaged { .. })
-                if damage == [Damage::Lost(Folder::Index)].into() =>
+                if damage.iter().all(|it| it.folder() == Folder::Index) =>
             {
                 (world.violate(Rule::Index, format!("only an index was lost, but {error}"))).await;
             }
@@ -311,18 +390,17 @@ async fn compare(
     backup: &Backup,
     taken: Option<&Taken>,
 ) -> Result<(), Error> {
+    let meter = Meter::default();
+    let mut restorer = repository.open_backup(&backup.id, &meter).await?;
     for volume in &backup.volumes {
         let request = RestoreRequest {
-            backup_id: backup.id.clone(),
             volume: volume.name.clone(),
             from_offset: 0,
             present: None::<&ImageReader>,
             accept_damage: false,
         };
         let mut memory = Memory(vec![0; volume.bytes as usize]);
-        repository
-            .restore(request, &mut memory, &Meter::default())
-            .await?;
+        restorer.restore(request, &mut memory).await?;
         let (image, found) = (
             taken.and_then(|it| it.images.get(&volume.name).copied()),
             decode(&memory.0),

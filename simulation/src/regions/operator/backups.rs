@@ -2,7 +2,7 @@
 
 use super::{COMMIT_WITHIN, Operator, VOLUMES, insist};
 use crate::regions::plan::Step;
-use isthmus_advice::backups::restore;
+use isthmus_advice::backups::{planner, restore};
 use isthmus_advice::schedules::plan;
 use isthmus_api::{
     self as api, BackupChoice, BackupList, RepositoryAccess, RestoreBackup, RestoredVolume, S3Keys,
@@ -95,6 +95,7 @@ impl Operator {
             Step::RotateKeys => return self.rotate_keys().await,
             Step::Restore { in_place } => return self.restore(in_place).await.map(drop),
             Step::RestoreAndCancel => return self.restore_and_cancel().await,
+            Step::RestoreAll => return self.restore_all().await,
             Step::BackUpSnapshot => return self.back_up_snapshot().await,
             Step::BackUp => {
                 let volumes = [self.any_volume().await?, self.any_volume().await?];
@@ -149,6 +150,7 @@ impl Operator {
             name: SCHEDULE.to_owned(),
             plan,
             replaces: true,
+            bytes_per_second_max: None,
             space_bytes_max: None,
         };
         self.commit(Command::Schedule(create)).await.map(drop)
@@ -219,7 +221,7 @@ impl Operator {
                 id: Some(backup.id.clone()),
                 ..BackupChoice::default()
             },
-            volumes: backup.volumes.iter().map(volume).collect(),
+            volumes: backup.volumes.iter().map(|it| volume(it)).collect(),
             in_place,
             force: true,
             ..RestoreBackup::default()
@@ -243,6 +245,31 @@ impl Operator {
         )
     }
 
+    async fn restore_all(&self) -> Option<()> {
+        let (end, list) = (self.end, self.list().await?);
+        let wanted = api::PlanRestore {
+            restore: RestoreBackup {
+                in_place: true,
+                force: true,
+                ..RestoreBackup::default()
+            },
+            ..api::PlanRestore::default()
+        };
+        let (catalog, now_ms) = (self.world.catalog(end).await, self.wall_ms().await);
+        let (_, jobs) = self
+            .unless_refused(planner::plan(&catalog, &list, &wanted, now_ms))
+            .await?;
+        for job in jobs {
+            let (plan, catalog) = (Box::new(job.clone()), catalog.clone());
+            self.world
+                .with(move |it| it.check_origins(end, &catalog, &job))
+                .await;
+            self.commit(Command::Job(JobCommand::Receive { plan }))
+                .await?;
+        }
+        Some(())
+    }
+
     async fn list(&self) -> Option<BackupList> {
         let settings = Box::new(
             self.world
@@ -259,6 +286,7 @@ impl Operator {
                 settings,
                 prefix: None,
                 after: None,
+                shares_volumes: false,
             })
             .await?
         {

@@ -131,6 +131,14 @@ const BACKUPS: &[Make] = &[
     |_, side, _| vec![(side, Step::Prune)],
     |_, side, _| vec![(side, Step::Forget), (side, Step::Prune)],
     |_, side, for_us| vec![(side, Step::HideBackups { for_us }), (side, Step::TakeOver)],
+    |_, side, for_us| vec![(side, Step::HideBackups { for_us }), (side, Step::Prune)],
+    |_, side, _| {
+        vec![
+            (side, Step::CreateVolume),
+            (side, Step::BackUp),
+            (side.other(), Step::RestoreAll),
+        ]
+    },
 ];
 
 const EITHER: &[Make] = &[

@@ -39,6 +39,13 @@ pub async fn settle(east: &Operator, west: &Operator) {
 }
 
 impl Operator {
+    /// A rollback or a restore of kvdb may have brought expired keys back.
+    pub(super) async fn renew_keys(&self) {
+        if self.world.with(|it| it.bucket.state().oldest_key > 1).await {
+            insist(|| self.enter_keys()).await;
+        }
+    }
+
     /// Checks the repository in full, and returns the backups that `status` then counts without a warning.
     async fn claimed_backups(&self) -> Option<Vec<String>> {
         let end = self.end;

@@ -112,7 +112,10 @@ fn wrong_input_expired_keys_and_damage_are_named_and_change_nothing() {
     store.add_to(&cluster);
     faults().ignore_conditions = true;
     let change = ["set", "repository", NAME, "--limit", "1GiB/s"];
-    assert_says(&cluster.refused(&change), "ignores conditional writes");
+    assert_says(
+        &cluster.domain_ctl(&change).complaints,
+        "backups to this repository will fail: the store ignores conditional writes",
+    );
     faults().ignore_conditions = false;
     let wrong = [
         "set",

@@ -74,3 +74,68 @@ fn one_fast_clock_does_not_make_an_older_backup_the_latest() {
     let listed = Vec::from_iter(backups(&cluster).into_iter().map(|it| it.id));
     assert_eq!(listed, [older.job.backup.unwrap(), newer]);
 }
+
+#[test]
+fn a_deleted_volume_keeps_no_old_backup_of_the_others() {
+    let cluster = Cluster::start(&Options::with_volume(4096));
+    let run = |line: &str| cluster.done(&Vec::from_iter(line.split(' ')));
+    let store = Store::start();
+    store.add_to(&cluster);
+    run("create volume brief --size 4096");
+    run(
+        "create schedule often --repository offsite --volume demo --volume brief --every 1s --keep 1 --limit 9MiB/s",
+    );
+    assert_says(&run("describe schedule often"), "MiB/s");
+    wait_until("a run succeeds", SOON, || {
+        cluster.volume("brief")?.newest_backup
+    });
+    cluster.until_done(&["delete", "volume", "brief"], SOON);
+    let alone = wait_until("its last backup has only that volume", SOON, || {
+        backups(&cluster)
+            .into_iter()
+            .find(|it| it.volume(DEMO).is_none())
+    });
+    run(&format!(
+        "restore volume brief --repository offsite --backup {}",
+        alone.former_ids[0]
+    ));
+}
+
+#[test]
+fn an_automatic_check_withdraws_a_backup_until_its_pack_returns() {
+    let (cluster, store) = (
+        Cluster::start(&Options::with_volume(MIB as u64)),
+        Store::start(),
+    );
+    store.add_to(&cluster);
+    write(&cluster, Node::A1, DEMO, (0, MIB), 1);
+    let (id, pack) = (back_up(&cluster, &[DEMO]).id, store.packs().pop().unwrap());
+    assert_says(
+        &cluster.done(&restore(DEMO, &["--in-place", "--dry-run"])),
+        &id[..8],
+    );
+    std::fs::rename(&pack, store.file("away")).unwrap();
+    cluster.refused(&restore("copy", &[]));
+    assert!(
+        cluster
+            .volume(DEMO)
+            .unwrap()
+            .newest_backup
+            .unwrap()
+            .in_doubt
+    );
+    cluster.done(&["set", "repository", NAME, "--check-every", "1s"]);
+    wait_until("the backup is withdrawn", SOON, || {
+        cluster.volume(DEMO).filter(|it| it.newest_backup.is_none())
+    });
+    assert_says(
+        &cluster.done(&["status"]),
+        "the newest backup of demo in repository offsite is missing or damaged",
+    );
+    std::fs::rename(store.file("away"), &pack).unwrap();
+    let newest = wait_until("it counts again", SOON, || {
+        cluster.volume(DEMO)?.newest_backup
+    });
+    assert_eq!((newest.id, newest.in_doubt), (id, false));
+    cluster.done(&["delete", "repository", NAME]);
+}

@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;
-use crate::pack::Sealed;
+use crate::pack::{Kind, Sealed};
 use crate::repository::Repository;
 use crate::task::blocking;
 use bytes::Bytes;
@@ -38,7 +38,7 @@ impl Copier<'_> {
         image: &impl Image,
         plan: &Plan,
     ) -> Result<(), Error> {
-        let grid = plan.grid;
+        let grid = plan.chunks.grid;
         for length in plan.zero_lengths.clone() {
             self.copy_bytes(uploader, vec![0; length as usize].into(), length)
                 .await?;
@@ -65,7 +65,8 @@ impl Copier<'_> {
                 if let Some(sealed) = sealed {
                     uploader.add(sealed).await?;
                 }
-                plan.chunks.set(chunk, id)?;
+                let at = plan.chunks.position(chunk).expect("it was planned");
+                plan.chunks.ids.set(at, id)?;
                 uploader
                     .note
                     .chunks
@@ -128,7 +129,7 @@ impl Copier<'_> {
                 let id = Id::of(chunk);
                 Ok((
                     id,
-                    (!index.can_reuse(id)?).then(|| Sealed::new(&key, id, chunk)),
+                    (!index.can_reuse(id, Kind::Data)?).then(|| Sealed::new(&key, id, chunk)),
                 ))
             };
             data.chunks(chunk_bytes as usize).map(prepare).collect()
@@ -166,15 +167,17 @@ pub(crate) async fn read_image(
 
 /// The bytes that the plan still has to read. Blocks.
 pub(super) fn unknown_bytes(plan: &Plan) -> Result<u64, Error> {
-    let bytes =
-        |run: Range<u64>| plan.grid.range(run.end - 1).end - plan.grid.range(run.start).start;
+    let bytes = |run: Range<u64>| {
+        plan.chunks.grid.range(run.end - 1).end - plan.chunks.grid.range(run.start).start
+    };
     unknown_runs(plan).map(|run| run.map(bytes)).sum()
 }
 
 /// Adjacent unknown chunks, as many as one read takes.
 fn unknown_runs(plan: &Plan) -> impl Iterator<Item = Result<Range<u64>, Error>> + Send + use<> {
-    let run_max = READ_BYTES_MAX / plan.grid.chunk_bytes;
-    let mut ids = plan.chunks.iter_from(0);
+    let grid = plan.chunks.grid;
+    let run_max = READ_BYTES_MAX / grid.chunk_bytes;
+    let mut ids = plan.chunks.iter();
     std::iter::from_fn(move || {
         let mut run: Option<Range<u64>> = None;
         for item in ids.by_ref() {
@@ -183,7 +186,8 @@ fn unknown_runs(plan: &Plan) -> impl Iterator<Item = Result<Range<u64>, Error>> 
                 Ok((chunk, UNKNOWN)) => {
                     let run = run.get_or_insert(chunk..chunk);
                     run.end += 1;
-                    if run.end - run.start >= run_max {
+                    // The next segment with data need not be adjacent.
+                    if run.end - run.start >= run_max || grid.locate(run.end).1 == 0 {
                         break;
                     }
                 }

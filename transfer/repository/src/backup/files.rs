@@ -7,7 +7,7 @@ use crate::chunks::IdList;
 use crate::error::Error;
 use crate::id::Id;
 use crate::index::Index;
-use crate::pack::Sealed;
+use crate::pack::{Kind, Sealed};
 use crate::repository::Repository;
 use crate::staging::{COUNT_MAX, Staged, Texts};
 use crate::task::blocking;
@@ -130,7 +130,7 @@ impl Builder {
 
     fn add_blob(&mut self, text: &str) -> Result<Id, Error> {
         let id = Id::of(text.as_bytes());
-        if !self.index.can_reuse(id)? {
+        if !self.index.can_reuse(id, Kind::Data)? {
             self.blobs
                 .push(Sealed::new(&self.repository.key, id, text.as_bytes()));
         }

@@ -5,7 +5,9 @@ use crate::error::Error;
 use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;
+use crate::pack::Kind;
 use crate::repository::Repository;
+use crate::snapshot::Backup;
 use crate::task::blocking;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -67,12 +69,13 @@ impl Notes {
                 for (volume, chunk_bytes, chunk, id) in note.chunks {
                     let plan = plans
                         .get(volume)
-                        .filter(|it| it.grid.chunk_bytes == chunk_bytes && chunk < it.grid.count());
+                        .filter(|it| it.chunks.grid.chunk_bytes == chunk_bytes);
                     if let Some(plan) = plan
-                        && plan.chunks.get(chunk)? == UNKNOWN
-                        && index.can_reuse(id)?
+                        && let Some(at) = plan.chunks.position(chunk)
+                        && plan.chunks.ids.get(at)? == UNKNOWN
+                        && index.can_reuse(id, Kind::Data)?
                     {
-                        plan.chunks.set(chunk, id)?;
+                        plan.chunks.ids.set(at, id)?;
                     }
                 }
                 Ok(())
@@ -106,6 +109,12 @@ impl Notes {
 }
 
 impl Counts {
+    pub fn copy_to(self, backup: &mut Backup) {
+        backup.read_bytes = self.read_bytes;
+        backup.stored_bytes = self.stored_bytes;
+        backup.metadata_bytes = self.metadata_bytes;
+    }
+
     pub fn add(&mut self, other: Self) {
         self.read_bytes = self.read_bytes.saturating_add(other.read_bytes);
         self.stored_bytes = self.stored_bytes.saturating_add(other.stored_bytes);

@@ -36,6 +36,10 @@ pub struct BackupRequest<I> {
     pub files: Vec<(String, Bytes)>,
     /// The id of a client's staged files. They are stored under `/`.
     pub staged: Option<String>,
+    /// The numbers of all volumes in the cluster, as inclusive ranges. Kept in the manifest.
+    pub cluster_volumes: Vec<[u64; 2]>,
+    /// Whether to write only what version 0.3 knows: no receipt, no compact list of chunks, and no partial backup.
+    pub is_compatible: bool,
 }
 
 /// One volume of a backup.
@@ -111,17 +115,16 @@ impl<I: Image> BackupRequest<I> {
             json.to_string().len() < MANIFEST_BYTES_MAX - spare_bytes,
             "the labels and schedules are too large for a backup",
         )?;
-        self.time().map(drop)
+        rfc_3339(self.time_ms).map(drop)
     }
+}
 
-    /// In RFC 3339.
-    pub(super) fn time(&self) -> Result<String, Error> {
-        let time = i64::try_from(self.time_ms)
-            .ok()
-            .and_then(|it| jiff::Timestamp::from_millisecond(it).ok());
-        time.map(|it| it.to_string())
-            .ok_or_else(|| Error::Invalid("the backup's time is out of range".into()))
-    }
+pub(super) fn rfc_3339(time_ms: u64) -> Result<String, Error> {
+    let time = i64::try_from(time_ms)
+        .ok()
+        .and_then(|it| jiff::Timestamp::from_millisecond(it).ok());
+    time.map(|it| it.to_string())
+        .ok_or_else(|| Error::Invalid("the backup's time is out of range".into()))
 }
 
 fn are_file_names<'a>(mut names: impl Iterator<Item = &'a str>) -> bool {

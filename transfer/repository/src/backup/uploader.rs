@@ -6,7 +6,7 @@ use crate::id::Id;
 use crate::index;
 use crate::lock::Lock;
 use crate::meter::Meter;
-use crate::pack::{self, Blob, Pack, Sealed};
+use crate::pack::{self, OpenPack, Pack, Sealed};
 use crate::repository::Repository;
 use crate::task::{blocking, joined};
 use futures_util::stream::FuturesUnordered;
@@ -17,9 +17,6 @@ use std::fs::File;
 use std::mem::take;
 use std::time::Duration;
 
-/// Smaller than restic's 16 MiB, because our pruning frees only whole packs.
-const PACK_BYTES: usize = 8 << 20;
-const PACK_BLOBS_MAX: usize = 8192;
 const UPLOADS_MAX: usize = 3;
 /// Checkpoints follow after 1, 2, 4 and more packs, up to this many.
 const CHECKPOINT_PACKS_MAX: usize = 128;
@@ -32,9 +29,7 @@ pub(super) struct Uploader<'a> {
     lock: &'a Lock,
     notes: &'a Notes,
     meter: &'a Meter,
-    /// The open pack.
-    data: Vec<u8>,
-    blobs: Vec<Blob>,
+    open: OpenPack,
     uploads: FuturesUnordered<Task<Result<Pack, Error>>>,
     /// Uploaded, but in no index file yet.
     unindexed: Vec<Pack>,
@@ -53,8 +48,7 @@ impl<'a> Uploader<'a> {
             lock,
             notes,
             meter,
-            data: Vec::new(),
-            blobs: Vec::new(),
+            open: OpenPack::default(),
             uploads: FuturesUnordered::new(),
             unindexed: Vec::new(),
             recent: Default::default(),
@@ -79,17 +73,10 @@ impl<'a> Uploader<'a> {
             self.recent.swap(0, 1);
             self.recent[0].clear();
         }
-        if self.data.len() + sealed.data.len() > PACK_BYTES || self.blobs.len() >= PACK_BLOBS_MAX {
+        if !self.open.has_room_for(&sealed) {
             self.close_pack().await?;
         }
-        if self.data.is_empty() {
-            self.data.reserve(PACK_BYTES + (64 << 10));
-        }
-        self.blobs.push(Blob {
-            offset: self.data.len() as u32,
-            ..sealed.blob
-        });
-        self.data.extend_from_slice(&sealed.data);
+        self.open.add(&sealed);
         Ok(())
     }
 
@@ -155,24 +142,14 @@ impl<'a> Uploader<'a> {
     }
 
     async fn close_pack(&mut self) -> Result<(), Error> {
-        if self.blobs.is_empty() {
+        if self.open.is_empty() {
             return Ok(());
         }
         self.wait_for_uploads(UPLOADS_MAX - 1).await?;
-        let (mut data, blobs) = (take(&mut self.data), take(&mut self.blobs));
+        let open = take(&mut self.open);
         let (key, store) = (self.repository.key.clone(), self.repository.store.clone());
         self.uploads.push(spawn(async move {
-            let closed = blocking(move || {
-                data.extend(pack::trailer(&key, &blobs));
-                Ok((
-                    Pack {
-                        id: Id::of(&data),
-                        blobs,
-                    },
-                    data,
-                ))
-            });
-            let (pack, data) = closed.await?;
+            let (pack, data) = blocking(move || Ok(open.close(&key))).await?;
             store.put(&pack::path(pack.id), data.into()).await?;
             Ok(pack)
         }));

@@ -2,14 +2,15 @@
 
 use crate::error::Error;
 use crate::id::{Hasher, Id};
+use crate::index::Index;
 use crate::meter::Meter;
-use crate::pack::{self, BLOB_BYTES_MAX, Pack};
+use crate::pack::{BLOB_BYTES_MAX, Pack};
 use crate::repository::Repository;
 use crate::task::blocking;
 
 const PIECE_BYTES: u64 = 4 << 20;
 
-pub(super) struct Verdict {
+pub(crate) struct Verdict {
     pub pack: Id,
     pub is_intact: bool,
     /// The offsets of the blobs that can't be read.
@@ -17,13 +18,28 @@ pub(super) struct Verdict {
 }
 
 /// `bytes` is the size of the pack's file.
-pub(super) async fn verify(
+pub(crate) async fn verify(
     repository: &Repository,
+    index: &Index,
+    pack: Pack,
+    bytes: u64,
+    meter: &Meter,
+) -> Result<Verdict, Error> {
+    let attempt = || read(repository, index, pack.clone(), bytes, meter);
+    index
+        .reader
+        .insist(pack.id, attempt, |it| it.is_intact)
+        .await
+}
+
+async fn read(
+    repository: &Repository,
+    index: &Index,
     mut pack: Pack,
     bytes: u64,
     meter: &Meter,
 ) -> Result<Verdict, Error> {
-    // Only trees are larger. The pack's hash covers them, and they are verified when they are parsed.
+    // Only trees and empty segments are larger. The pack's hash covers them.
     pack.blobs
         .retain(|it| it.length.max(it.uncompressed_length) <= BLOB_BYTES_MAX);
     pack.blobs.sort_unstable_by_key(|it| it.offset);
@@ -39,10 +55,7 @@ pub(super) async fn verify(
         let end = end.min(bytes);
         meter.pace(end - start).await;
         let (piece, key) = (
-            repository
-                .store
-                .get_range(&pack::path(pack.id), start..end)
-                .await?,
+            index.reader.read(pack.id, start..end).await?,
             repository.key.clone(),
         );
         let verified = blocking(move || {
@@ -58,7 +71,7 @@ pub(super) async fn verify(
             Ok((hasher, bad_blobs))
         });
         (hasher, bad_blobs) = verified.await?;
-        meter.done(end - start);
+        meter.tick();
         start = end;
     }
     bad_blobs.extend(blobs.map(|it| it.offset));

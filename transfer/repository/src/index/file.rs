@@ -3,8 +3,10 @@
 use crate::error::Error;
 use crate::id::Id;
 use crate::lock::Lock;
+use crate::meter::Meter;
 use crate::pack::{Blob, Pack};
 use crate::repository::Repository;
+use crate::store::listed::Listed;
 use crate::task::blocking;
 use serde::{Deserialize, Serialize};
 
@@ -22,26 +24,26 @@ struct IndexFile {
 /// None if the file is missing.
 pub(crate) async fn read(
     repository: &Repository,
-    id: Id,
+    listed: Listed,
     use_cache: bool,
 ) -> Result<Option<Vec<Pack>>, Error> {
-    let cache = repository.cache.clone();
+    let (cache, id, key) = (repository.cache.clone(), listed.id, listed.cache_key());
     if use_cache {
         let cache = cache.clone();
-        let cached = blocking(move || Ok(cache.get(FOLDER, id).and_then(|it| from_cached(&it))));
+        let cached = blocking(move || Ok(cache.get(FOLDER, key).and_then(|it| from_cached(&it))));
         if let Some(packs) = cached.await? {
             return Ok(Some(packs));
         }
     }
     let Some(file) = repository
-        .load::<IndexFile>(format!("{FOLDER}/{id}"), BYTES_MAX)
+        .load_listed::<IndexFile>(format!("{FOLDER}/{id}"), BYTES_MAX)
         .await?
     else {
         return Ok(None);
     };
     blocking(move || {
         let packs = file.packs.unwrap_or_default();
-        cache.put(FOLDER, id, &to_cached(&packs));
+        cache.put(FOLDER, key, &to_cached(&packs));
         Ok(Some(packs))
     })
     .await
@@ -55,10 +57,9 @@ pub(crate) async fn write(
 ) -> Result<(Id, u64), Error> {
     let repository = repository.clone();
     let encoded = blocking(move || {
-        let cached = to_cached(&packs);
         let file = repository.encode(&IndexFile { packs: Some(packs) });
         let id = Id::of(&file);
-        repository.cache.put(FOLDER, id, &cached);
+
         Ok((id, file))
     });
     let (id, file) = encoded.await?;
@@ -67,8 +68,53 @@ pub(crate) async fn write(
     Ok((id, bytes))
 }
 
+/// Collects packs into index files of the usual size.
+pub(crate) struct Writer<'a> {
+    repository: &'a Repository,
+    lock: &'a Lock,
+    meter: &'a Meter,
+    waiting: Vec<Pack>,
+    waiting_blobs: usize,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(repository: &'a Repository, lock: &'a Lock, meter: &'a Meter) -> Self {
+        Self {
+            repository,
+            lock,
+            meter,
+            waiting: Vec::new(),
+            waiting_blobs: 0,
+        }
+    }
+
+    pub async fn add(&mut self, pack: Pack) -> Result<(), Error> {
+        self.waiting_blobs += pack.blobs.len();
+        self.waiting.push(pack);
+        match self.waiting_blobs < BLOBS_MAX {
+            true => Ok(()),
+            false => self.flush().await,
+        }
+    }
+
+    pub async fn flush(&mut self) -> Result<(), Error> {
+        if !self.waiting.is_empty() {
+            self.lock.confirm().await?;
+            self.waiting_blobs = 0;
+            let (_, bytes) = write(
+                self.repository,
+                self.lock,
+                std::mem::take(&mut self.waiting),
+            )
+            .await?;
+            self.meter.stored(bytes);
+        }
+        Ok(())
+    }
+}
+
 /// For each pack: its id, the number of blobs as u32, and the blobs.
-fn to_cached(packs: &[Pack]) -> Vec<u8> {
+pub(super) fn to_cached(packs: &[Pack]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for pack in packs {
         bytes.extend_from_slice(&pack.id.0);
@@ -80,7 +126,7 @@ fn to_cached(packs: &[Pack]) -> Vec<u8> {
     bytes
 }
 
-fn from_cached(mut bytes: &[u8]) -> Option<Vec<Pack>> {
+pub(super) fn from_cached(mut bytes: &[u8]) -> Option<Vec<Pack>> {
     let mut packs = Vec::new();
     while let Some((id, rest)) = bytes.split_first_chunk() {
         let (count, rest) = rest.split_first_chunk()?;

@@ -21,7 +21,7 @@ const PAGES_MAX: usize = 64;
 
 pub(super) struct Table {
     file: File,
-    records: usize,
+    pub records: usize,
     /// The start of each page's first id.
     fences: Vec<u64>,
 }
@@ -96,8 +96,8 @@ fn merge(runs: Vec<File>, file: File) -> io::Result<Table> {
 }
 
 impl Table {
-    /// Each copy of a blob, with the number of its pack.
-    pub fn find(&self, id: Id, kind: Kind) -> Result<Vec<(Blob, u32)>, Error> {
+    /// Each copy of a blob, with the numbers of its pack and its record.
+    pub fn find(&self, id: Id, kind: Kind) -> Result<Vec<(Blob, u32, usize)>, Error> {
         let wanted = prefix(&id.0);
         let first = self
             .fences
@@ -116,10 +116,15 @@ impl Table {
         let (records, _) = bytes.as_chunks::<RECORD_BYTES>();
         let copies = records
             .iter()
-            .filter(|it| it[..32] == id.0 && it[32] == kind as u8);
+            .zip(first * PAGE_RECORDS..)
+            .filter(|(it, _)| it[..32] == id.0 && it[32] == kind as u8);
         Ok(copies
-            .map(|it @ [.., a, b, c, d]| {
-                (Blob::from_bytes(it), u32::from_le_bytes([*a, *b, *c, *d]))
+            .map(|(it @ [.., a, b, c, d], record)| {
+                (
+                    Blob::from_bytes(it),
+                    u32::from_le_bytes([*a, *b, *c, *d]),
+                    record,
+                )
             })
             .collect())
     }

@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::id::Id;
 use crate::index::{Index, Place};
-use crate::pack::{self, Kind};
+use crate::pack::Kind;
 use crate::repository::Repository;
 use crate::task::blocking;
 use bytes::Bytes;
@@ -51,7 +51,7 @@ pub(crate) async fn fetch(
             let reads = Vec::from_iter(
                 requests
                     .iter()
-                    .map(|it| read(repository, it.clone(), bytes_max)),
+                    .map(|it| insist(repository, index, it, bytes_max)),
             );
             for (place, data) in try_join_all(reads).await?.into_iter().flatten() {
                 match data {
@@ -82,8 +82,26 @@ fn requests(places: Vec<Place>) -> Vec<Vec<Place>> {
     requests
 }
 
+async fn insist(
+    repository: &Repository,
+    index: &Index,
+    places: &[Place],
+    bytes_max: u64,
+) -> Result<Vec<(Place, Option<Bytes>)>, Error> {
+    let attempt = || read(repository, index, places.to_vec(), bytes_max);
+    index
+        .reader
+        .insist(places[0].pack.id, attempt, |blobs| {
+            blobs
+                .iter()
+                .all(|(place, data)| data.is_some() || !place.exists())
+        })
+        .await
+}
+
 async fn read(
     repository: &Repository,
+    index: &Index,
     places: Vec<Place>,
     bytes_max: u64,
 ) -> Result<Vec<(Place, Option<Bytes>)>, Error> {
@@ -98,9 +116,9 @@ async fn read(
         .filter(|it| is_plausible(it))
         .map(|it| it.blob.range().end)
         .max();
-    let data = repository
-        .store
-        .get_range(&pack::path(places[0].pack.id), start..end.unwrap_or(start))
+    let data = index
+        .reader
+        .read(places[0].pack.id, start..end.unwrap_or(start))
         .await?;
     let key = repository.key.clone();
     blocking(move || {

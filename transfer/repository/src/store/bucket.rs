@@ -7,7 +7,7 @@ use crate::task::blocking;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt;
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::client::{HttpClient, HttpConnector};
 use object_store::path::Path;
 use object_store::{
@@ -17,10 +17,14 @@ use object_store::{
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 pub(super) struct Bucket {
     client: AmazonS3,
+    /// Object Lock demands a checksum with each upload. Some stores refuse one, and it hashes all data again, so it is sent on demand.
+    checksum_client: AmazonS3,
+    needs_checksum: AtomicBool,
     name: String,
     prefix: String,
     /// Sent with each new object.
@@ -67,10 +71,15 @@ impl Bucket {
                 ..RetryConfig::default()
             })
             .with_disable_bulk_delete(true)
+            .with_virtual_hosted_style_request(access.is_virtual_hosted)
             // TLS protects the body already, and signing it would hash each byte once more.
             .with_unsigned_payload(!is_plain);
         if let Some(endpoint) = &access.endpoint {
-            builder = builder.with_endpoint(endpoint.trim_end_matches('/'));
+            let endpoint = endpoint.trim_end_matches('/');
+            builder = builder.with_endpoint(match access.is_virtual_hosted {
+                true => endpoint.replacen("://", &format!("://{name}."), 1),
+                false => endpoint.to_owned(),
+            });
         }
         match &access.credentials {
             Credentials::None => return Err(Error::Invalid("credentials are missing".into())),
@@ -101,11 +110,15 @@ impl Bucket {
         }
         let class = access.storage_class.clone();
         let attributes = Attributes::from_iter(class.map(|it| (Attribute::StorageClass, it)));
-        let client = builder
-            .build()
-            .map_err(|error| Error::Invalid(cause(&error)))?;
+        let build = |builder: AmazonS3Builder| {
+            builder
+                .build()
+                .map_err(|error| Error::Invalid(cause(&error)))
+        };
         Ok(Self {
-            client,
+            checksum_client: build(builder.clone().with_checksum_algorithm(Checksum::SHA256))?,
+            client: build(builder)?,
+            needs_checksum: AtomicBool::new(false),
             name,
             prefix,
             attributes,
@@ -131,7 +144,15 @@ impl crate::object::ObjectStore for Bucket {
             Ok(answer) => answer,
             Err(error) => {
                 return match status_and_code(&error) {
+                    // A proxy that has lost its route answers so, without one of S3's codes.
+                    Some((404, code)) if code.is_empty() && path.starts_with("data/") => {
+                        Err(Error::Unreachable("HTTP 404".into()))
+                    }
                     Some((404, code)) if code != "NoSuchBucket" => Ok(None),
+                    Some((_, code)) if code == "InvalidObjectState" => Err(Error::unreadable(
+                        path,
+                        "it was moved to an archive storage class: restore it there, and remove that lifecycle rule",
+                    )),
                     Some((416, _)) => Ok(Some(Bytes::new())),
                     _ => Err(self.explain(&error)),
                 };
@@ -162,7 +183,21 @@ impl crate::object::ObjectStore for Bucket {
             ..PutOptions::default()
         };
         let (limit, location) = (time_for(data.len() as u64), self.path(path)?);
-        match within(limit, self.client.put_opts(&location, data.into(), options)).await? {
+        let send = |client| {
+            within(
+                limit,
+                AmazonS3::put_opts(client, &location, data.clone().into(), options.clone()),
+            )
+        };
+        let mut sent = send(self.uploader()).await?;
+        if let Err(error) = &sent
+            && matches!(status_and_code(error), Some((400, _)))
+            && matches!(self.explain(error), Error::Unsupported(_))
+        {
+            sent = send(&self.checksum_client).await?;
+            self.needs_checksum.fetch_or(sent.is_ok(), Relaxed);
+        }
+        match sent {
             Ok(_) => Ok(true),
             Err(error) => match status_and_code(&error) {
                 Some((304 | 412, _)) if if_absent => Ok(false),
@@ -191,7 +226,7 @@ impl crate::object::ObjectStore for Bucket {
         let explain = |error| self.explain(&error);
         let mut upload = within(
             limit,
-            self.client
+            self.uploader()
                 .put_multipart_opts(&location, self.attributes.clone().into()),
         )
         .await?
@@ -238,6 +273,13 @@ impl crate::object::ObjectStore for Bucket {
 }
 
 impl Bucket {
+    fn uploader(&self) -> &AmazonS3 {
+        match self.needs_checksum.load(Relaxed) {
+            true => &self.checksum_client,
+            false => &self.client,
+        }
+    }
+
     fn path(&self, path: &str) -> Result<Path, Error> {
         Path::parse(format!("{}/{path}", self.prefix))
             .map_err(|error| Error::unreadable(path, error))
@@ -272,8 +314,8 @@ impl Bucket {
                 Error::Full(answer)
             }
             (429, _) | (_, "SlowDown") => Error::Throttled(answer),
-            (401 | 403, _) | (_, "InvalidToken") => Error::Refused(answer),
-            (408 | 409 | 500.., _) | (_, "RequestTimeout" | "IncompleteBody") => {
+            (401 | 403 | 405, _) | (_, "InvalidToken") => Error::Refused(answer),
+            (408 | 409 | 500 | 502.., _) | (_, "RequestTimeout" | "IncompleteBody") => {
                 Error::Unreachable(answer)
             }
             _ => Error::Unsupported(format!(

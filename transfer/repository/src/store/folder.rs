@@ -93,7 +93,7 @@ impl Folder {
         let _ = fs::remove_file(&unfinished);
         written.map_err(|error| match error.raw_os_error() {
             Some(libc::EPERM | libc::EOPNOTSUPP) if if_absent => Error::Unsupported(format!(
-                "{} does not support hard links, which keep two clusters from overwriting each other's backups. Use NFS or S3",
+                "{} does not support hard links, which keep two clusters from overwriting each other's backups. Use NFS or S3, or give the repository --unconditional-writes",
                 self.root.display()
             )),
             _ => self.explain(error),
@@ -118,7 +118,10 @@ impl Folder {
                     Some(it) if it.is_file() => objects.push(Object {
                         name: entry.file_name().to_string_lossy().into_owned(),
                         bytes: it.len(),
-                        modified_ms: it.mtime().saturating_mul(1000),
+                        modified_ms: it
+                            .mtime()
+                            .saturating_mul(1000)
+                            .saturating_add(it.mtime_nsec() / 1_000_000),
                     }),
                     Some(it) if it.is_dir() && is_top => folders.push((entry.path(), false)),
                     _ => {}
@@ -165,9 +168,9 @@ impl Folder {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
                 Error::Full(format!("{root}: {error}"))
             }
-            ErrorKind::PermissionDenied => {
-                Error::Refused(format!("{root}, for the user of isthmusd: {error}"))
-            }
+            ErrorKind::PermissionDenied => Error::Refused(format!(
+                "{root}, for the user of isthmusd: {error}; if restic ran as another user, give its files back with chown -R"
+            )),
             _ => Error::Unreachable(format!("{root}: {error}")),
         }
     }

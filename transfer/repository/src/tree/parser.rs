@@ -1,10 +1,12 @@
 //! Parses a tree's JSON as a stream.
 
+use super::writer::Entry;
 use crate::chunks::IdList;
 use crate::error::Error;
 use crate::id::{Hasher, Id};
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -27,6 +29,7 @@ pub(crate) struct Tree {
 #[derive(Default)]
 struct Node {
     name: String,
+    bytes: u64,
     content: Range<u64>,
     subtree: Option<Id>,
 }
@@ -43,6 +46,27 @@ impl Tree {
     pub fn files_without_suffix(&self, suffix: &str) -> Vec<IdList> {
         let nodes = self.nodes.iter().filter(|it| !it.name.ends_with(suffix));
         nodes.filter_map(|it| self.file(&it.name)).collect()
+    }
+
+    /// Its files and folders, to write them again.
+    pub fn entries(&self) -> BTreeMap<String, Entry> {
+        let entry = |node: &Node| {
+            let content = IdList {
+                file: self.content.file.clone(),
+                range: node.content.clone(),
+            };
+            node.subtree.map_or(
+                Entry::File {
+                    bytes: node.bytes,
+                    content,
+                },
+                Entry::Folder,
+            )
+        };
+        self.nodes
+            .iter()
+            .map(|it| (it.name.clone(), entry(it)))
+            .collect()
     }
 
     pub fn folder(&self, name: &str) -> Option<Id> {
@@ -183,6 +207,7 @@ impl<'de> Visitor<'de> for At<'_, '_> {
                 (Level::Tree, "nodes") => fields.next_value_seed(At(Level::Nodes, found))?,
                 (Level::Node, "content") => fields.next_value_seed(At(Level::Content, found))?,
                 (Level::Node, "name") => node.name = fields.next_value()?,
+                (Level::Node, "size") => node.bytes = fields.next_value()?,
                 (Level::Node, "subtree") => node.subtree = fields.next_value()?,
                 (Level::Tree | Level::Node, _) => _ = fields.next_value::<IgnoredAny>()?,
                 (Level::Nodes | Level::Content, _) => return Err(de::Error::custom("an object")),

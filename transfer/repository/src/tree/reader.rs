@@ -5,7 +5,7 @@ use crate::error::Error;
 use crate::id::Id;
 use crate::index::{Index, Place};
 use crate::meter::Meter;
-use crate::pack::{self, Kind, decompressor};
+use crate::pack::{Kind, decompressor};
 use crate::repository::Repository;
 use crate::task::blocking;
 use isthmus_repository_key::{IV_BYTES, OVERHEAD_BYTES};
@@ -23,12 +23,18 @@ pub(crate) async fn read(
     id: Id,
     meter: &Meter,
 ) -> Result<Tree, Error> {
-    let mut why = "it is not in the index".to_owned();
+    let mut why = "no pack has it".to_owned();
     for place in index.places(id, Kind::Tree)? {
-        if let Some(tree) = read_copy(repository, place, meter).await? {
+        let read = || read_copy(repository, index, place, meter);
+        if place.exists()
+            && let Some(tree) = index
+                .reader
+                .insist(place.pack.id, read, Option::is_some)
+                .await?
+        {
             return Ok(tree);
         }
-        why = format!("pack {} is damaged or missing", place.pack.id);
+        why = index.reader.describe(place.pack.id);
     }
     Err(Error::unreadable(format!("tree {id:.8}"), why))
 }
@@ -62,11 +68,12 @@ impl Walk {
 
 async fn read_copy(
     repository: &Repository,
+    index: &Index,
     place: Place,
     meter: &Meter,
 ) -> Result<Option<Tree>, Error> {
-    let (blob, path) = (place.blob, pack::path(place.pack.id));
-    if !place.exists() || (blob.length as usize) < OVERHEAD_BYTES {
+    let blob = place.blob;
+    if (blob.length as usize) < OVERHEAD_BYTES {
         return Ok(None);
     }
     let mut plain = repository.cache.scratch()?;
@@ -80,7 +87,7 @@ async fn read_copy(
         } else {
             offset + PIECE_BYTES
         };
-        let piece = repository.store.get_range(&path, offset..end).await?;
+        let piece = index.reader.read(place.pack.id, offset..end).await?;
         if piece.len() as u64 != end - offset {
             return Ok(None);
         }

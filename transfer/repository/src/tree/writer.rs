@@ -6,6 +6,7 @@ use crate::id::{Hasher, Id};
 use crate::index::Index;
 use crate::pack::{self, Blob, COMPRESSION_LEVEL, Kind, Pack};
 use crate::repository::Repository;
+use crate::segments::{Chunks, EMPTY_SEGMENT};
 use isthmus_repository_key::OVERHEAD_BYTES;
 use isthmus_runtime::random;
 use serde_json::json;
@@ -16,6 +17,7 @@ use std::io::{self, BufWriter, Read, Seek, Write};
 #[derive(Clone)]
 pub(crate) enum Entry {
     File { bytes: u64, content: IdList },
+    Volume { chunks: Chunks, is_compact: bool },
     Folder(Id),
 }
 
@@ -97,12 +99,7 @@ impl TreePack {
         };
         write_json(&mut json, entries, time).map_err(Error::cache)?;
         let id = json.hasher.finish();
-        match self.ids.contains(&id)
-            || index
-                .places(id, Kind::Tree)?
-                .iter()
-                .any(|it| it.pack.is_sound)
-        {
+        match self.ids.contains(&id) || index.can_reuse(id, Kind::Tree)? {
             true => Ok(id),
             false => self.add(entries, time),
         }
@@ -164,23 +161,41 @@ fn write_json(
                 r#""type":"dir","mode":{},"content":null,"subtree":"{id}"}}"#,
                 FOLDER_MODE | 0o700
             )?,
-            Entry::File { bytes, content } => {
-                write!(
-                    out,
-                    r#""type":"file","mode":{},"size":{bytes},"links":1,"content":["#,
-                    0o600
-                )?;
-                for item in content.iter_from(0) {
-                    let (at, id) = item.map_err(io::Error::other)?;
-                    out.write_all(if at == 0 { b"\"" } else { b",\"" })?;
-                    out.write_all(&id.hex())?;
-                    out.write_all(b"\"")?;
-                }
-                out.write_all(b"]}")?;
+            Entry::File { bytes, content } => write_file(out, *bytes, content.iter_from(0))?,
+            Entry::Volume { chunks, is_compact } => {
+                let ids = chunks.grid.segments().flat_map(|it| {
+                    match *is_compact && chunks.is_empty(it) {
+                        false => chunks.segment(it),
+                        true => Box::new(std::iter::once(Ok((0, EMPTY_SEGMENT)))),
+                    }
+                });
+                write_file(out, chunks.grid.bytes, ids)?;
             }
         }
     }
     out.write_all(b"]}\n")
+}
+
+fn write_file(
+    out: &mut impl Write,
+    bytes: u64,
+    ids: impl Iterator<Item = Result<(u64, Id), Error>>,
+) -> io::Result<()> {
+    write!(
+        out,
+        r#""type":"file","mode":{},"size":{bytes},"links":1,"content":["#,
+        0o600
+    )?;
+    let (mut previous, mut text) = (None, [b'"'; 67]);
+    text[0] = b',';
+    for item in ids {
+        let (_, id) = item.map_err(io::Error::other)?;
+        if previous != Some(id) {
+            text[2..66].copy_from_slice(&id.hex());
+        }
+        out.write_all(&text[usize::from(previous.replace(id).is_none())..])?;
+    }
+    out.write_all(b"]}")
 }
 
 impl<W: Write> Write for Tally<W> {

@@ -160,7 +160,11 @@ async fn listings_and_prunes_live_with_restics_own_snapshots() {
 
     let listing = repository.list().await.unwrap();
     assert_eq!(
-        (listing.backups.len(), listing.foreign, listing.unreadable),
+        (
+            listing.backups.len(),
+            listing.foreign,
+            listing.unreadable.len()
+        ),
         (1, 1, 1)
     );
     let tagged = &listing.backups[0];

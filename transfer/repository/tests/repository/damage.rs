@@ -29,7 +29,7 @@ async fn damage_is_named_and_the_next_backup_repairs_it() {
     }
 
     let mut target = Disk::empty(6 * MIB);
-    let error = restore(&repository, restoring(&first), &mut target)
+    let error = restore(&repository, &first, restoring(), &mut target)
         .await
         .unwrap_err();
     assert!(
@@ -41,10 +41,10 @@ async fn damage_is_named_and_the_next_backup_repairs_it() {
     let request = RestoreRequest {
         accept_damage: true,
         present: Some(&present),
-        ..restoring(&first)
+        ..restoring()
     };
     assert_eq!(
-        restore(&repository, request, &mut target).await,
+        restore(&repository, &first, request, &mut target).await,
         Ok(lost.clone())
     );
     let mut expected = disk.clone();
@@ -68,7 +68,7 @@ async fn a_restore_marks_damage_and_tries_other_copies() {
     let first = back_up(&repository, &mut disk, 1, None).await;
     let old = site.packs().remove(0);
     corrupt(&old, 100);
-    restore(&repository, restoring(&first), &mut Disk::empty(MIB))
+    restore(&repository, &first, restoring(), &mut Disk::empty(MIB))
         .await
         .unwrap_err();
     back_up(&repository, &mut disk, 2, Some(&first)).await;
@@ -114,7 +114,7 @@ async fn a_missing_or_short_pack_stops_a_restore_before_it_writes() {
             "the pack was reused"
         );
         let mut target = Disk::empty(6 * MIB);
-        let error = restore(&repository, restoring(&first), &mut target)
+        let error = restore(&repository, &first, restoring(), &mut target)
             .await
             .unwrap_err();
         assert!(
@@ -128,33 +128,23 @@ async fn a_missing_or_short_pack_stops_a_restore_before_it_writes() {
 
 #[tokio::test]
 async fn damaged_metadata_stops_pruning_but_not_backups() {
-    for is_index in [true, false] {
-        let site = Site::folder();
-        let repository = site.create().await;
-        let mut disk = Disk::full(MIB, 1);
-        let first = back_up(&repository, &mut disk, 1, None).await;
-        let files = if is_index {
-            site.files("index")
-        } else {
-            site.packs().split_off(1)
-        };
-        files.iter().for_each(|it| corrupt(it, 40));
-        let report = check(&repository, 0).await;
-        assert!(!report.is_ok());
-        if is_index {
-            assert_eq!(report.damage[0].ranges, Vec::from_iter(Some(0..MIB)));
-            let error = restore(&repository, restoring(&first), &mut Disk::empty(MIB)).await;
-            assert!(matches!(error, Err(Error::Damaged { .. })));
-        }
-        assert!(matches!(
-            prune(&repository).await,
-            Err(Error::Unreadable { .. })
-        ));
-        assert_eq!(site.packs().len(), 3);
-        let second = back_up(&repository, &mut disk, 2, Some(&first)).await;
-        site.clear_cache();
-        assert_restores(&repository, &second, &disk.data).await;
-    }
+    let site = Site::folder();
+    let repository = site.create().await;
+    let mut disk = Disk::full(MIB, 1);
+    let first = back_up(&repository, &mut disk, 1, None).await;
+    site.packs()[1..].iter().for_each(|it| corrupt(it, 40));
+    assert!(
+        !check(&repository, 0).await.is_ok()
+            && repository.find(&first.id).await.unwrap().is_damaged
+    );
+    assert!(matches!(
+        prune(&repository).await,
+        Err(Error::Unreadable { .. })
+    ));
+    assert_eq!(site.packs().len(), 3);
+    let second = back_up(&repository, &mut disk, 2, Some(&first)).await;
+    site.clear_cache();
+    assert_restores(&repository, &second, &disk.data).await;
 }
 
 #[tokio::test]
@@ -163,7 +153,7 @@ async fn a_damaged_cache_is_rebuilt() {
     let repository = site.create().await;
     let mut disk = Disk::full(MIB, 1);
     let first = back_up(&repository, &mut disk, 1, None).await;
-    repository.list().await.unwrap();
+    assert_restores(&repository, &first, &disk.data).await;
     let entries = files(&site.cache());
     assert_eq!(entries.len(), 2);
     entries.iter().for_each(|it| corrupt(it, 40));
@@ -184,9 +174,13 @@ async fn a_listing_counts_unreadable_snapshots_and_shares_equal_schedules() {
         unreadable,
         ..
     } = repository.list().await.unwrap();
-    assert_eq!((backups.len(), unreadable), (2, 1));
+    assert_eq!((backups.len(), unreadable.len()), (2, 1));
     assert!(std::sync::Arc::ptr_eq(
         &backups[0].schedules,
         &backups[1].schedules
+    ));
+    assert!(std::sync::Arc::ptr_eq(
+        &backups[0].volumes[0],
+        &backups[1].volumes[0]
     ));
 }

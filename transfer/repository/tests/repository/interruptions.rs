@@ -107,8 +107,9 @@ async fn a_backup_may_stop_after_any_write() {
 async fn a_prune_may_stop_after_any_write() {
     let site = Site::bucket();
     let repository = as_job(site.create().await);
-    let first = back_up(&repository, &mut Disk::full(64 * KIB, 1), 1, None).await;
-    let mut disk = Disk::full(64 * KIB, 2);
+    let first = back_up(&repository, &mut Disk::full(128 * KIB, 1), 1, None).await;
+    // Half of the first pack stays in use.
+    let mut disk = Disk::full(64 * KIB, 1);
     let second = back_up(&repository, &mut disk, 2, None).await;
     forget(&repository, &first).await;
     let mut rewinder = Rewinder::new(&site);

@@ -5,13 +5,17 @@
     reason = "a test may fail loudly in its helpers, too"
 )]
 
+mod absence;
 mod backups;
 mod damage;
 mod disk;
 mod files;
+mod groups;
 mod interruptions;
 mod locks;
 mod opening;
+mod pruning;
 mod restores;
 mod sets;
 mod site;
+mod stores;

@@ -19,7 +19,7 @@ async fn only_data_is_written_and_a_restore_resumes() {
     let gone = VolumeError::Unavailable("failover".into());
     target.hook = Some(unavailable_at(5 * MIB));
     assert_eq!(
-        restore(&repository, restoring(&backup), &mut target).await,
+        restore(&repository, &backup, restoring(), &mut target).await,
         Err(gone.into())
     );
     assert_eq!(
@@ -30,16 +30,18 @@ async fn only_data_is_written_and_a_restore_resumes() {
     (target.hook, target.reached) = (None, 5 * MIB - 8 * KIB);
     let request = RestoreRequest {
         from_offset: target.reached,
-        ..restoring(&backup)
+        ..restoring()
     };
-    restore(&repository, request, &mut target).await.unwrap();
+    restore(&repository, &backup, request, &mut target)
+        .await
+        .unwrap();
     assert!(target.data == disk.data && target.take_moved() == MIB + 8 * KIB);
 
     let request = RestoreRequest {
         volume: "w".into(),
-        ..restoring(&backup)
+        ..restoring()
     };
-    let error = restore(&repository, request, &mut target)
+    let error = restore(&repository, &backup, request, &mut target)
         .await
         .unwrap_err();
     assert!(
@@ -65,9 +67,11 @@ async fn in_place_only_differing_blocks_are_written() {
     };
     let request = RestoreRequest {
         present: Some(&present),
-        ..restoring(&backup)
+        ..restoring()
     };
-    restore(&repository, request, &mut target).await.unwrap();
+    restore(&repository, &backup, request, &mut target)
+        .await
+        .unwrap();
     disk.data.resize(2 * MIB as usize, 0);
     assert!(target.data == disk.data);
     assert_eq!(target.take_moved(), 132 * KIB);
@@ -91,9 +95,11 @@ async fn in_place_a_chunk_whose_content_is_in_doubt_is_written_whole() {
         let request = RestoreRequest {
             present: Some(&present),
             accept_damage,
-            ..restoring(&backup)
+            ..restoring()
         };
-        restore(&repository, request, &mut target).await.unwrap();
+        restore(&repository, &backup, request, &mut target)
+            .await
+            .unwrap();
         assert!(target.data == disk.data);
     }
 }
@@ -144,7 +150,7 @@ async fn a_restore_follows_its_blobs_through_a_restic_prune() {
         Ok(())
     }));
     assert_eq!(
-        restore(&repository, restoring(&second), &mut target).await,
+        restore(&repository, &second, restoring(), &mut target).await,
         Ok(vec![])
     );
     assert!(target.data == disk.data && site.is_tidy());
@@ -160,11 +166,12 @@ async fn a_rate_limit_holds_reads_and_writes_back() {
     // At this rate the second MiB is due in twelve days.
     let (reading, writing) = (Meter::new(Some(1)), Meter::new(Some(1)));
     let moved = target.moved.clone();
+    let mut restorer = repository.open_backup(&backup.id, &writing).await.unwrap();
     let has_moved =
         |it: &std::sync::atomic::AtomicU64| it.load(std::sync::atomic::Ordering::Relaxed) > 0;
     tokio::select! {
         _ = repository.backup(request(disk.clone(), 2, None), &reading) => panic!("the backup was not limited"),
-        _ = repository.restore(restoring(&backup), &mut target, &writing) => panic!("the restore was not limited"),
+        _ = restorer.restore(restoring(), &mut target) => panic!("the restore was not limited"),
         () = until(|| has_moved(&reading.done_bytes) && has_moved(&moved)) => {}
     }
     assert_eq!((disk.take_moved(), target.take_moved()), (MIB, MIB));

@@ -101,7 +101,7 @@ async fn of_racing_writers_one_wins() {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_arrives_after_a_takeover_is_void() {
+async fn a_backup_that_was_under_way_at_a_takeover_is_its_writers_last() {
     let site = Site::bucket();
     let (repository, disk) = (site.create().await, Disk::full(64 * KIB, 1));
     let first = nightly(&repository, "east", &disk, 1).await.unwrap();
@@ -117,13 +117,18 @@ async fn a_snapshot_that_arrives_after_a_takeover_is_void() {
             .unwrap();
         site.set_faults(Default::default());
     });
-    assert!(matches!(late, Err(Error::Collision { .. })), "{late:?}");
-    assert_eq!(site.files("snapshots").len(), 1);
-    assert_eq!(repository.list().await.unwrap().backups, [first]);
+    assert_eq!(
+        repository.list().await.unwrap().backups,
+        [first, late.unwrap()]
+    );
+    assert!(matches!(
+        nightly(&repository, "east", &disk, 3).await,
+        Err(Error::Collision { .. })
+    ));
 }
 
 #[tokio::test]
-async fn the_late_snapshot_of_a_dead_writer_is_never_listed() {
+async fn a_backup_that_is_missing_at_a_takeover_counts_when_it_returns() {
     let site = Site::folder();
     let (repository, disk) = (site.create().await, Disk::full(64 * KIB, 1));
     nightly(&repository, "east", &disk, 9).await.unwrap();
@@ -145,7 +150,7 @@ async fn the_late_snapshot_of_a_dead_writer_is_never_listed() {
     ));
     std::fs::remove_file(lock).unwrap();
     std::fs::rename(&in_flight, &snapshot).unwrap();
-    assert_eq!(repository.list().await.unwrap().backups, []);
+    assert_eq!(repository.list().await.unwrap().backups.len(), 1);
 
     assert_eq!(
         nightly(&repository, "west", &disk, 1)
@@ -154,7 +159,7 @@ async fn the_late_snapshot_of_a_dead_writer_is_never_listed() {
             .sequence,
         3
     );
-    assert!(!snapshot.exists());
+    assert!(snapshot.exists());
     site.restic("tag --add kept");
     assert_eq!(repository.list().await.unwrap().backups[0].sequence, 3);
 }

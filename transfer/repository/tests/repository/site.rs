@@ -102,9 +102,11 @@ impl Site {
 
     /// Whether no notes, marks or unfinished files are left.
     pub fn is_tidy(&self) -> bool {
-        self.files("isthmus")
-            .iter()
-            .all(|it| it.ends_with("reserve"))
+        self.files("isthmus").iter().all(|it| {
+            it.ends_with("reserve")
+                || it.ends_with("conditions")
+                || it.parent().unwrap().ends_with("receipts")
+        })
     }
 
     /// Largest first.
@@ -174,6 +176,8 @@ pub fn request<I: Image>(image: I, number: u64, parent: Option<&Backup>) -> Back
         schedules: serde_json::json!([{"cron": "@daily"}]),
         files: vec![],
         staged: None,
+        cluster_volumes: vec![],
+        is_compatible: false,
     }
 }
 
@@ -199,9 +203,8 @@ pub async fn back_up(
     try_back_up(repository, disk, number, parent).await.unwrap()
 }
 
-pub fn restoring<'a>(backup: &Backup) -> RestoreRequest<'a, Disk> {
+pub fn restoring<'a>() -> RestoreRequest<'a, Disk> {
     RestoreRequest {
-        backup_id: backup.id.clone(),
         volume: "v".into(),
         from_offset: 0,
         present: None,
@@ -211,18 +214,23 @@ pub fn restoring<'a>(backup: &Backup) -> RestoreRequest<'a, Disk> {
 
 pub async fn restore(
     repository: &Repository,
+    backup: &Backup,
     request: RestoreRequest<'_, Disk>,
     target: &mut Disk,
 ) -> Result<Vec<Range<u64>>, Error> {
     let meter = Meter::default();
-    let sendable: BoxFuture<'_, _> = Box::pin(repository.restore(request, target, &meter));
+    let sendable: BoxFuture<'_, _> = Box::pin(async {
+        let mut restorer = repository.open_backup(&backup.id, &meter).await?;
+        let outcome = restorer.restore(request, target).await;
+        restorer.close(outcome).await
+    });
     sendable.await
 }
 
 pub async fn assert_restores(repository: &Repository, backup: &Backup, expected: &[u8]) {
     let mut target = Disk::empty(expected.len() as u64);
     assert_eq!(
-        restore(repository, restoring(backup), &mut target).await,
+        restore(repository, backup, restoring(), &mut target).await,
         Ok(vec![])
     );
     assert!(target.data == expected && target.is_flushed);

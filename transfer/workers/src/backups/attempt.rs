@@ -1,12 +1,17 @@
 //! A worker tries its job until it succeeds, or has made no progress for too long. Meanwhile it reports how the job stands.
 
+use super::outage;
 use crate::commit::{KVDB_WITHIN, Patience};
 use crate::node::Node;
 use crate::repositories::opening;
 use crate::repositories::writers::writer;
 use crate::transfer_reports::Transfer;
-use isthmus_catalog::{Catalog, Command, JobId, JobRecord, RepositoryRecord, RepositoryTask};
-use isthmus_repository::{Error, LockOwner, Meter, Repository, Writer};
+use isthmus_catalog::{
+    Catalog, Command, JobId, JobRecord, Level, RepositoryCommand, RepositoryRecord,
+    RepositorySettings, RepositoryTask,
+};
+use isthmus_mutation::Mutation;
+use isthmus_repository::{DamageSeen, Error, LockOwner, Meter, Repository, Writer};
 use isthmus_runtime::{Instant, sleep};
 use isthmus_transfer::VolumeError;
 use std::sync::Arc;
@@ -31,6 +36,7 @@ pub struct Worker {
     /// The name of its repository.
     pub repository: String,
     pub is_restore: bool,
+    pub is_check: bool,
     is_backup: bool,
     is_prune: bool,
     report: Transfer,
@@ -58,6 +64,9 @@ impl Worker {
             job: (id, job.fence),
             repository: job.repository().unwrap_or_default().to_owned(),
             is_restore: job.intake().is_some(),
+            is_check: job
+                .repository_job()
+                .is_some_and(|it| matches!(it.task, RepositoryTask::Check { .. })),
             is_backup: job.repository_job().is_some_and(|it| it.backup().is_some()),
             is_prune: job
                 .repository_job()
@@ -75,19 +84,46 @@ impl Worker {
         loop {
             let meter = Arc::new(Meter::new(None));
             let attempt = async { work(self.begin(Arc::clone(&meter)).await?).await };
-            let error = tokio::select! {
+            let settings = self.settings();
+            let result = tokio::select! {
                 biased;
-                result = attempt => match result {
-                    Ok(result) => return Ok(result),
-                    Err(error) => error,
-                },
-                error = self.watch(&meter) => error,
+                result = attempt => result,
+                error = self.watch(&meter) => Err(error),
             };
+            let error = match result {
+                Ok(result) => {
+                    self.report_damage(&meter).await;
+                    return Ok(result);
+                }
+                Err(error) => error,
+            };
+            if error == Error::ExpiredKeys && Mutation::KeepOldKeys.is_on() {
+                return Err(error);
+            }
+            if settings != self.settings() && !matches!(error, Error::Damaged { .. }) {
+                (failing_since, pause) = (None, PAUSES.0);
+                continue;
+            }
             if self.has_advanced(&meter) && fresh_starts < FRESH_STARTS_MAX {
                 (failing_since, pause, fresh_starts) = (None, PAUSES.0, fresh_starts + 1);
             }
-            if failing_since.get_or_insert_with(Instant::now).elapsed() >= self.patience(&error) {
+            let failing_for = failing_since.get_or_insert_with(Instant::now).elapsed();
+            let is_outage = self.is_restore && is_of_store(&error);
+            let is_over = match is_outage {
+                true => outage::duration(&self.own, self.job.0) >= outage::PATIENCE,
+                false => failing_for >= self.patience(&error),
+            };
+            if is_over {
+                if is_loss(&error) && !self.is_check {
+                    meter.note_damage(error.to_string(), false);
+                }
+                self.report_damage(&meter).await;
                 return Err(error);
+            }
+            if is_outage && let Some(command) = outage::hand_over(&self.own, self.job, failing_for)
+            {
+                // It is refused only if the job has changed, and the supervisor then ends this task.
+                let _ = self.commit(command).await;
             }
             tracing::info!(job = %self.job.0, %error, "the worker will try again");
             self.report
@@ -107,6 +143,43 @@ impl Worker {
         committed.await.map_err(|it| it.to_string())
     }
 
+    fn settings(&self) -> Option<RepositorySettings> {
+        Some(
+            self.own
+                .kvdb
+                .catalog()
+                .repositories
+                .get(&self.repository)?
+                .settings
+                .clone(),
+        )
+    }
+
+    /// Whatever any job finds out changes the cluster's claims (I20).
+    async fn report_damage(&self, meter: &Meter) {
+        let Some(DamageSeen {
+            text: damage,
+            is_new,
+        }) = meter.damage()
+        else {
+            return;
+        };
+        let (job, catalog) = (self.job.0, self.own.kvdb.catalog());
+        tracing::warn!(%job, repository = self.repository, damage, "a repository is damaged");
+        let is_known = catalog
+            .repositories
+            .get(&self.repository)
+            .is_some_and(|it| it.damage().is_some());
+        if catalog.level >= Level::FOURTH && (is_new || !is_known) {
+            let _ = self
+                .commit(Command::Repository(Box::new(RepositoryCommand::Suspect {
+                    job,
+                    damage,
+                })))
+                .await;
+        }
+    }
+
     /// A backup reads a whole pack before it finds out that the store takes none.
     fn has_advanced(&self, meter: &Meter) -> bool {
         let counter = if self.is_backup {
@@ -120,12 +193,19 @@ impl Worker {
     /// For how long this error is retried without progress.
     fn patience(&self, error: &Error) -> Duration {
         Duration::from_secs(match error {
+            // The store may have given one wrong answer.
+            Error::UnknownBackup(_) | Error::Unreadable { .. } if self.is_restore => 10,
+            Error::Unreadable { .. } | Error::WrongPassword | Error::Unsupported(_)
+                if self.is_check =>
+            {
+                1
+            }
             _ if !error.is_transient() => 0,
             // Backups wait for a prune, and could run beside most locks.
             Error::Locked { .. } if self.is_prune => 15,
             // An abandoned lock of restic expires after 30 minutes.
             Error::Locked { .. } => 35 * 60,
-            // A restore has no second worker to fall back on, and giving up undoes all its work.
+            // Giving up undoes all the work of a restore.
             _ if self.is_restore => 15 * 60,
             Error::Unreachable(_) | Error::Throttled(_) | Error::Volume(_) => 45,
             _ => 8,
@@ -204,4 +284,21 @@ impl Attempt {
 pub async fn confirmed(own: &Node) -> Result<Arc<Catalog>, Error> {
     let catalog = own.kvdb.confirm(KVDB_WITHIN).await;
     catalog.map_err(|it| VolumeError::Unavailable(format!("kvdb has no majority: {it}")).into())
+}
+
+/// Whether the error means that the repository lacks a file, or has a bad one.
+pub fn is_loss(error: &Error) -> bool {
+    matches!(error, Error::Unreadable { .. } | Error::WrongPassword)
+}
+
+/// Whether another node, other settings or a repaired store may get past the error.
+fn is_of_store(error: &Error) -> bool {
+    !matches!(
+        error,
+        Error::Invalid(_)
+            | Error::Damaged { .. }
+            | Error::Unreadable { .. }
+            | Error::UnknownBackup(_)
+            | Error::Volume(_)
+    )
 }

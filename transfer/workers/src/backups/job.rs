@@ -1,13 +1,15 @@
 //! The task of one job in a repository: does its work, and records the result.
 
-use super::attempt::{Attempt, Worker};
+use super::attempt::{Attempt, Worker, is_loss};
 use super::{restoring, upkeep, writing};
 use crate::node::Node;
 use crate::repositories::writers;
 use crate::seams::Pool;
 use isthmus_catalog::{
-    Command, IntakeStep, JobCommand, JobId, JobRecord, RepositoryCommand, RepositoryTask,
+    Command, JobCommand, JobId, JobRecord, RepositoryCommand, RepositoryTask, TaskFindings,
+    TaskResult,
 };
+use isthmus_mutation::Mutation;
 use isthmus_repository::Error;
 use isthmus_runtime::{Task, spawn};
 use std::sync::Arc;
@@ -23,15 +25,14 @@ async fn work(worker: Worker) {
     let (job, fence) = worker.job;
     let done = worker.retry(|attempt: Attempt| async move {
         let Some(work) = attempt.record.repository_job() else {
-            let step = IntakeStep::Finish {
-                note: restoring::run(&attempt).await?,
-            };
+            let step = restoring::run(&attempt).await?;
             return Ok(Command::Job(JobCommand::Received { job, fence, step }));
         };
+        let mut findings = TaskFindings::default();
         let result = match &work.task {
-            RepositoryTask::Backup(task) => writing::run(&attempt, task).await?,
+            RepositoryTask::Backup(task) => writing::run(&attempt, task, &mut findings).await?,
             RepositoryTask::Check { read_per_mille } => {
-                upkeep::check(&attempt, *read_per_mille).await?
+                upkeep::check(&attempt, *read_per_mille, &mut findings).await?
             }
             RepositoryTask::Prune => upkeep::prune(&attempt).await?,
             RepositoryTask::Forget { backup, writer } => {
@@ -41,13 +42,24 @@ async fn work(worker: Worker) {
                 upkeep::take_over(&attempt, set, writer.as_deref()).await?
             }
         };
-        Ok(Command::Repository(Box::new(RepositoryCommand::Finish {
-            job,
-            fence,
-            result,
-        })))
+        Ok(finish((job, fence), result, findings))
     });
-    match done.await {
+    let done = done
+        .await
+        .or_else(|error| match worker.is_check && is_loss(&error) {
+            true if Mutation::IgnoreLostKey.is_on() => Ok(finish(
+                worker.job,
+                TaskResult::default(),
+                TaskFindings::default(),
+            )),
+            true => Ok(finish(
+                worker.job,
+                upkeep::unreadable(&worker, &error),
+                TaskFindings::default(),
+            )),
+            false => Err(error),
+        });
+    match done {
         Ok(command) => {
             if let Err(why) = worker.commit(command).await {
                 give_up(worker, Error::Invalid(why)).await;
@@ -55,6 +67,19 @@ async fn work(worker: Worker) {
         }
         Err(error) => give_up(worker, error).await,
     }
+}
+
+/// There are findings only from level 4.
+fn finish((job, fence): (JobId, u64), result: TaskResult, findings: TaskFindings) -> Command {
+    Command::Repository(Box::new(match findings == TaskFindings::default() {
+        true => RepositoryCommand::Finish { job, fence, result },
+        false => RepositoryCommand::FinishWith {
+            job,
+            fence,
+            result,
+            findings,
+        },
+    }))
 }
 
 async fn give_up(worker: Worker, error: Error) {

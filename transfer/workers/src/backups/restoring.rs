@@ -1,21 +1,21 @@
 //! Writes the volumes of a restore from a backup, one after the other.
 
 use super::attempt::Attempt;
+use super::upkeep::identity;
 use crate::transfers::reading::ImageReader;
 use crate::transfers::writing::VolumeWriter;
-use isthmus_catalog::{Catalog, IntakeSource, JobStage};
+use isthmus_catalog::{Catalog, Intake, IntakeSource, IntakeStep, JobStage, Level};
 use isthmus_mutation::Mutation;
-use isthmus_repository::{Error, RestoreRequest, ranges_in_words};
+use isthmus_repository::{Error, RestoreRequest, Restorer, ranges_in_words};
 use std::sync::Arc;
 
 /// Ranges of one volume that the job's note names.
 const RANGES_MAX: usize = 8;
 
-/// Returns the job's note: the damage that was accepted.
-pub async fn run(attempt: &Attempt) -> Result<String, Error> {
-    let (own, (job, fence)) = (&attempt.own, attempt.job);
+/// Returns the step that finishes the job.
+pub async fn run(attempt: &Attempt) -> Result<IntakeStep, Error> {
     let catalog = until_saved(attempt).await?;
-    let intake = catalog.jobs.get(job).and_then(|it| it.intake());
+    let intake = catalog.jobs.get(attempt.job.0).and_then(|it| it.intake());
     let Some((
         intake,
         IntakeSource::Backup {
@@ -31,26 +31,62 @@ pub async fn run(attempt: &Attempt) -> Result<String, Error> {
         ));
     };
     attempt.limit(*bytes_per_second_max);
+    let mut restorer = attempt
+        .repository
+        .open_backup(backup, &attempt.meter)
+        .await?;
+    let originals = intake
+        .volumes
+        .iter()
+        .filter_map(|(&id, part)| {
+            let backup = restorer.backup();
+            let original = identity(
+                backup,
+                backup
+                    .volumes
+                    .iter()
+                    .find(|it| it.name == part.name_in_source)?,
+            );
+            (catalog.identity(id) != Some(original)).then_some((id, original))
+        })
+        .collect();
+    let written = write(attempt, &catalog, intake, *accepts_damage, &mut restorer).await;
+    let note = restorer.close(written).await?;
+    Ok(match catalog.level >= Level::FOURTH {
+        true => IntakeStep::FinishFrom {
+            note,
+            originals,
+            original_ms: None,
+        },
+        false => IntakeStep::Finish { note },
+    })
+}
+
+/// Returns the job's note: the damage that was accepted.
+async fn write(
+    attempt: &Attempt,
+    catalog: &Catalog,
+    intake: &Intake,
+    accept_damage: bool,
+    restorer: &mut Restorer<'_>,
+) -> Result<String, Error> {
+    let (own, (job, fence)) = (&attempt.own, attempt.job);
     let mut notes = Vec::new();
     // The damage of all volumes is reported at the end, so a damaged one is not recorded as done before that.
     let mut damaged = Vec::new();
     for (&volume, part) in intake.volumes.iter().filter(|(_, it)| !it.is_done) {
         let present = match part.is_new || Mutation::RestoreAssumesEmpty.is_on() {
             true => None,
-            false => Some(ImageReader::before_intake(own, &catalog, volume, part)?),
+            false => Some(ImageReader::before_intake(own, catalog, volume, part)?),
         };
         let request = RestoreRequest {
-            backup_id: backup.clone(),
             volume: part.name_in_source.clone(),
             from_offset: part.offset,
             present: present.as_ref(),
-            accept_damage: *accepts_damage,
+            accept_damage,
         };
         let mut writer = VolumeWriter::new(Arc::clone(own), job, fence, volume);
-        let lost = attempt
-            .repository
-            .restore(request, &mut writer, &attempt.meter)
-            .await?;
+        let lost = restorer.restore(request, &mut writer).await?;
         if lost.is_empty() {
             writer.done().await?;
             continue;

@@ -1,24 +1,33 @@
 //! Checking and pruning a repository, deleting a backup, and taking a backup set over.
 
-use super::attempt::Attempt;
+use super::attempt::{Attempt, Worker, confirmed};
 use crate::repositories::writers::is_client_set;
 use isthmus_api::size;
-use isthmus_catalog::{BackupPoint, TaskResult};
+use isthmus_catalog::{BackupPoint, Level, TaskFindings, TaskResult, VolumeIdentity};
+use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
-use isthmus_repository::{Backup, CheckReport, Error, ranges_in_words};
-use std::collections::BTreeSet;
+use isthmus_repository::{Backup, CheckReport, Error, Listing, ranges_in_words};
+use isthmus_transfer::VolumeDescription;
+use std::collections::BTreeMap;
 
 /// Volumes whose newest backup one job corrects, so that its command stays small. A later job corrects the rest.
 const MISSING_MAX: usize = 1024;
 /// Ranges of one volume that a message names.
 const RANGES_MAX: usize = 4;
 
-pub async fn check(attempt: &Attempt, read_per_mille: u16) -> Result<TaskResult, Error> {
+pub async fn check(
+    attempt: &Attempt,
+    read_per_mille: u16,
+    findings: &mut TaskFindings,
+) -> Result<TaskResult, Error> {
     attempt.limit(attempt.known.settings.bytes_per_second_max);
-    let report = attempt
+    let mut report = attempt
         .repository
         .check(read_per_mille.into(), &attempt.meter)
         .await?;
+    if Mutation::HideDamage.is_on() {
+        report = CheckReport::default();
+    }
     for damage in &report.damage {
         let ranges = ranges_in_words(&damage.ranges, usize::MAX);
         tracing::warn!(
@@ -36,28 +45,119 @@ pub async fn check(attempt: &Attempt, read_per_mille: u16) -> Result<TaskResult,
             "a repository is damaged"
         );
     }
-    let summary = format!(
+    let mut summary = format!(
         "checked {} backups in {} packs, and read {} packs ({})",
         report.backups,
         report.packs,
         report.read_packs,
         size::format(report.read_bytes)
     );
+    add_count(
+        &mut summary,
+        "packs whose index was rebuilt",
+        report.reindexed_packs,
+    );
+    add_count(
+        &mut summary,
+        "backups that are gone, although Isthmus has not deleted them",
+        report.absent_backups,
+    );
+    let backups = attempt.repository.list().await?.backups;
+    let is_usable = |backup: &Backup, volume: VolumeId| {
+        report
+            .broken
+            .get(&backup.id)
+            .is_none_or(|it| it.as_ref().is_some_and(|it| !it.contains(&volume.0)))
+    };
+    let missing = missing(attempt, &backups, is_usable);
+    let found = attempt
+        .known
+        .health
+        .lost
+        .iter()
+        .filter_map(|(&volume, &at_ms)| {
+            Some((
+                volume,
+                newest(attempt, &backups, volume, is_usable).filter(|it| it.at_ms >= at_ms)?,
+            ))
+        });
+    findings.found = found.take(MISSING_MAX).collect();
+    if report.broken.is_empty() && missing.is_empty() && !report.problems.is_empty() {
+        report
+            .problems
+            .insert(0, "every backup can still be restored".to_owned());
+    }
+    // Other jobs may have deleted or replaced those backups meanwhile.
+    let now = confirmed(&attempt.own).await?;
+    for (volume, (id, left)) in &missing {
+        let known = now
+            .repositories
+            .get(&attempt.name)
+            .and_then(|it| it.volumes.get(volume)?.newest.as_ref());
+        let is_lost = known.is_some_and(|it| {
+            it.id == *id && left.as_ref().is_none_or(|left| left.at_ms < it.at_ms)
+        });
+        if is_lost
+            && !report.broken.contains_key(id)
+            && !now.is_deleting_backup(id)
+            && let Some(record) = now.volumes.get(volume)
+        {
+            report.problems.push(format!(
+                "backup {id:.8}, the newest of volume {}, is missing",
+                record.name
+            ));
+        }
+    }
     Ok(TaskResult {
-        failure: damage(&report).filter(|_| !Mutation::HideDamage.is_on()),
-        ..result(attempt, summary).await?
+        failure: damage(&report),
+        summary,
+        missing,
+        ..TaskResult::default()
     })
 }
 
+/// The result of a check that can't open its repository: no backup in it counts.
+pub fn unreadable(worker: &Worker, error: &Error) -> TaskResult {
+    let catalog = worker.own.kvdb.catalog();
+    // Below level 4, a later check could not bring them back.
+    let record = catalog
+        .repositories
+        .get(&worker.repository)
+        .filter(|_| catalog.level >= Level::FOURTH);
+    let missing = record
+        .iter()
+        .flat_map(|it| &it.volumes)
+        .filter_map(|(id, it)| Some((*id, (it.newest.clone()?.id, None))));
+    TaskResult {
+        failure: Some(error.to_string()),
+        missing: missing.take(MISSING_MAX).collect(),
+        ..TaskResult::default()
+    }
+}
+
 pub async fn prune(attempt: &Attempt) -> Result<TaskResult, Error> {
+    attempt.limit(attempt.known.settings.bytes_per_second_max);
     let report = attempt.repository.prune(&attempt.meter).await?;
-    let summary = format!(
+    let mut summary = format!(
         "deleted {} packs ({}), and kept {} ({})",
         report.deleted_packs,
         size::format(report.freed_bytes),
         report.kept_packs,
         size::format(report.kept_bytes)
     );
+    add_count(
+        &mut summary,
+        "packs that were rewritten",
+        report.repacked_packs,
+    );
+    add_count(
+        &mut summary,
+        "missing backups whose data stays for 30 days, in case their files return",
+        report.spared_backups,
+    );
+    if report.is_cut_short {
+        summary.push_str("; the store is too full to rewrite more");
+    }
     result(attempt, summary).await
 }
 
@@ -110,33 +210,104 @@ async fn result(attempt: &Attempt, summary: String) -> Result<TaskResult, Error>
     Ok(result_with(
         attempt,
         summary,
-        &attempt.repository.list().await?.backups,
+        &attempt.repository.list().await?,
     ))
 }
 
-/// A result that also corrects the catalog where a volume's newest backup is not among `backups`, whoever deleted it.
-pub fn result_with(attempt: &Attempt, summary: String, backups: &[Backup]) -> TaskResult {
-    let ids = BTreeSet::from_iter(backups.iter().map(|it| &it.id));
-    let missing = attempt.known.volumes.iter().filter_map(|(volume, known)| {
-        let newest = known.newest.as_ref().filter(|it| !ids.contains(&it.id))?;
-        let name = &attempt.catalog.volumes.get(volume)?.name;
-        let left = backups.iter().rfind(|it| {
-            it.snapshot.cluster_id == attempt.catalog.cluster_id
-                && it
-                    .volumes
-                    .iter()
-                    .any(|it| it.id == volume.0 && it.name == *name)
-        });
-        let left = left.map(|it| BackupPoint {
-            id: it.id.clone(),
-            at_ms: it.time_ms,
-        });
-        Some((*volume, (newest.id.clone(), left)))
+/// A result that also corrects the catalog where a volume's newest backup is gone, whoever deleted it.
+pub fn result_with(attempt: &Attempt, summary: String, listing: &Listing) -> TaskResult {
+    // The last check has decided whether a damaged backup is still its volume's newest.
+    let is_known = |it: &Backup, volume| {
+        attempt
+            .known
+            .volumes
+            .get(&volume)
+            .and_then(|it| it.newest.as_ref())
+            .is_some_and(|known| known.id == it.id)
+    };
+    let missing = missing(attempt, &listing.backups, |it, volume| {
+        !it.is_damaged || is_known(it, volume)
     });
+    if let Some((id, _)) = missing
+        .values()
+        .find(|it| listing.unreadable.contains(&it.0))
+    {
+        attempt
+            .meter
+            .note_damage(format!("backup {id:.8} is unreadable"), false);
+    }
     TaskResult {
         summary,
-        missing: missing.take(MISSING_MAX).collect(),
+        missing,
         ..TaskResult::default()
+    }
+}
+
+/// A volume's identity. A backup of version 0.3 lacks the time of its creation.
+pub fn identity(backup: &Backup, volume: &VolumeDescription) -> VolumeIdentity {
+    let stored = volume.identity.as_deref().and_then(VolumeIdentity::parse);
+    stored.unwrap_or(VolumeIdentity {
+        cluster_id: backup.snapshot.cluster_id,
+        volume_id: volume.id,
+        created_ms: 0,
+    })
+}
+
+/// See [`TaskResult::missing`].
+fn missing(
+    attempt: &Attempt,
+    backups: &[Backup],
+    is_usable: impl Fn(&Backup, VolumeId) -> bool,
+) -> BTreeMap<VolumeId, (String, Option<BackupPoint>)> {
+    let by_id = BTreeMap::from_iter(backups.iter().map(|it| (&it.id, it)));
+    let missing = attempt.known.volumes.iter().filter_map(|(&volume, known)| {
+        let id = &known.newest.as_ref()?.id;
+        by_id
+            .get(id)
+            .is_none_or(|it| !is_usable(it, volume))
+            .then(|| {
+                (
+                    volume,
+                    (id.clone(), newest(attempt, backups, volume, &is_usable)),
+                )
+            })
+    });
+    missing.take(MISSING_MAX).collect()
+}
+
+/// This cluster's newest usable backup of the volume.
+fn newest(
+    attempt: &Attempt,
+    backups: &[Backup],
+    volume: VolumeId,
+    is_usable: impl Fn(&Backup, VolumeId) -> bool,
+) -> Option<BackupPoint> {
+    let catalog = &attempt.catalog;
+    let (name, identity) = (
+        &catalog.volumes.get(&volume)?.name,
+        catalog.identity(volume)?.to_string(),
+    );
+    let is_it = |it: &VolumeDescription| {
+        it.id == volume.0
+            && it
+                .identity
+                .as_ref()
+                .map_or(it.name == *name, |it| *it == identity)
+    };
+    let found = backups.iter().rfind(|it| {
+        it.snapshot.cluster_id == catalog.cluster_id
+            && it.volumes.iter().any(|it| is_it(it))
+            && is_usable(it, volume)
+    })?;
+    Some(BackupPoint {
+        id: found.id.clone(),
+        at_ms: found.time_ms,
+    })
+}
+
+pub fn add_count(summary: &mut String, what: &str, count: u64) {
+    if count > 0 {
+        summary.push_str(&format!("; {what}: {count}"));
     }
 }
 

@@ -1,60 +1,81 @@
 //! Writes a backup, and applies its schedule's keep rules.
 
-use super::attempt::{Attempt, confirmed};
-use super::upkeep;
-use super::yielding::{Load, YieldingImage};
-use crate::repositories::{peers, writers};
+use super::attempt::Attempt;
+use super::yielding::{Pacer, YieldingImage};
+use super::{keep_rules, upkeep};
+use crate::repositories::peers;
 use crate::transfers::reading::ImageReader;
 use isthmus_advice::backups::view::saved_schedules;
 use isthmus_advice::{descriptions, kvdb_recovery};
 use isthmus_api::size;
-use isthmus_catalog::{BackupTask, TaskResult};
-use isthmus_control::schedules::{Calendar, retention};
-use isthmus_repository::{Backup, BackupRequest, BackupVolume, Error, Parent, Set};
-use isthmus_transfer::SnapshotIdentity;
+use isthmus_catalog::{BackupTask, Catalog, Level, TaskFindings, TaskResult};
+use isthmus_control::schedules::Calendar;
+use isthmus_repository::{BackupRequest, BackupVolume, Error, Parent, Set};
+use isthmus_runtime::now_ms;
+use isthmus_transfer::{SnapshotIdentity, VolumeDescription};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// kvdb's snapshot in each backup, as `domain-ctl kvdb snapshot save` writes it.
 const KVDB_FILE: &str = "kvdb.json";
 /// The operator names the repositories of VolSync's users so. They own those, and must learn nothing of the rest of the cluster.
 const TENANTS_PREFIX: &str = "volsync-";
 
-pub async fn run(attempt: &Attempt, task: &BackupTask) -> Result<TaskResult, Error> {
+/// A backup without a schedule is paced as if it had at most this interval, because somebody waits for it.
+const MANUAL_INTERVAL_MS_MAX: u64 = 20 * 60_000;
+const VOLUME_RANGES_MAX: usize = 256;
+
+pub async fn run(
+    attempt: &Attempt,
+    task: &BackupTask,
+    findings: &mut TaskFindings,
+) -> Result<TaskResult, Error> {
     let (repository, settings) = (&attempt.repository, &attempt.known.settings);
     attempt.limit(task.bytes_per_second_max.or(settings.bytes_per_second_max));
     (peers::check_folder(&attempt.own, (repository, &settings.url), false).await)
         .map_err(Error::Invalid)?;
-    let load = Load::default();
-    let request = request(attempt, task, &load);
+    let pacer = Pacer::new(&attempt.own, &attempt.meter, reading_time(attempt, task));
+    let request = request(attempt, task, &pacer);
     let request = request.ok_or_else(|| Error::Invalid("the job's snapshot is gone".to_owned()))?;
     // `--limit none` asks for full speed.
     let is_yielding = task.bytes_per_second_max != Some(0);
     let backup = tokio::select! {
         biased;
         backup = repository.backup(request, &attempt.meter) => backup?,
-        never = load.follow(&attempt.own), if is_yielding => match never {},
+        never = pacer.follow(&attempt.own), if is_yielding => match never {},
     };
     let summary = format!(
         "read {}, stored {}",
         size::format(backup.read_bytes),
         size::format(backup.stored_bytes)
     );
-    let backups = repository.list().await?.backups;
-    let mut result = upkeep::result_with(attempt, summary, &backups);
-    match apply_keep_rules(attempt, &backup, backups).await {
-        Ok(0) => {}
-        Ok(count) => {
-            result
-                .summary
-                .push_str(&format!("; its keep rules deleted {count}"));
-            result.has_forgotten = true;
-        }
-        Err(error) => {
-            result.failure = Some(format!(
-                "backup {:.8} is written, but the keep rules were not applied: {error}",
-                backup.id
-            ));
-        }
+    let listing = repository.list().await?;
+    let mut result = upkeep::result_with(attempt, summary, &listing);
+    if let Some(damage) = attempt.meter.damage() {
+        result
+            .summary
+            .push_str(&format!("; older backups may not restore: {}", damage.text));
+    }
+    if let Err(error) = keep_rules::apply(attempt, &backup, listing.backups, &mut result).await {
+        result.failure = Some(format!(
+            "backup {:.8} is written, but the keep rules were not applied: {error}",
+            backup.id
+        ));
+    }
+    if let Some(why) = backup.left_out.values().next() {
+        let names = Vec::from_iter(backup.left_out.keys().map(String::as_str)).join(", ");
+        result.failure = Some(format!(
+            "backup {:.8} is partial: it has {} of {} volumes, and lacks {names:.150}: {why}",
+            backup.id,
+            backup.volumes.len(),
+            task.volumes.len()
+        ));
+        findings.left_out = task
+            .volumes
+            .iter()
+            .copied()
+            .filter(|id| backup.volumes.iter().all(|it| it.id != id.0))
+            .collect();
     }
     result.backup = Some(backup.id);
     Ok(result)
@@ -63,7 +84,7 @@ pub async fn run(attempt: &Attempt, task: &BackupTask) -> Result<TaskResult, Err
 fn request(
     attempt: &Attempt,
     task: &BackupTask,
-    load: &Load,
+    pacer: &Arc<Pacer>,
 ) -> Option<BackupRequest<YieldingImage<ImageReader>>> {
     let (catalog, writer) = (&attempt.catalog, attempt.writer(None));
     let (snapshot_id, time_ms) = match task.snapshot {
@@ -75,11 +96,19 @@ fn request(
         let bytes = catalog.snapshots.get(&id)?.members.get(&volume)?.cut?.bytes;
         let base = catalog.backup_base(&attempt.name, volume);
         Some(BackupVolume {
-            description: descriptions::describe(catalog, volume, bytes)?,
+            description: VolumeDescription {
+                identity: catalog.identity(volume).map(|it| it.to_string()),
+                restored_from: catalog
+                    .volumes
+                    .get(&volume)?
+                    .restored_from
+                    .map(|it| it.to_string()),
+                ..descriptions::describe(catalog, volume, bytes)?
+            },
             image: YieldingImage {
-                image: ImageReader::new(Arc::clone(&attempt.own), volume, id, bytes),
-                load: load.clone(),
-                origin: attempt.own.since,
+                image: ImageReader::new(Arc::clone(&attempt.own), volume, id, bytes)
+                    .without_absent_replicas(),
+                pacer: Arc::clone(pacer),
             },
             parent: base
                 .filter(|(_, base)| *base < id)
@@ -122,6 +151,10 @@ fn request(
             .clone()
             .map(|name| Set { name, writer })
             .or(client_set),
+        cluster_volumes: Some(volume_ranges(catalog))
+            .filter(|it| is_own && it.len() <= VOLUME_RANGES_MAX)
+            .unwrap_or_default(),
+        is_compatible: catalog.level < Level::FOURTH,
         staged: task.files.as_ref().map(|it| it.id.clone()),
         volumes: volumes.collect::<Option<_>>()?,
         schedules: serde_json::to_value(schedules.unwrap_or_default()).ok()?,
@@ -129,48 +162,33 @@ fn request(
     })
 }
 
-/// Returns how many backups were deleted. `newest` never is, even if a clock has gone back.
-async fn apply_keep_rules(
-    attempt: &Attempt,
-    newest: &Backup,
-    mut backups: Vec<Backup>,
-) -> Result<usize, Error> {
-    let Some(set) = newest.set.as_ref().filter(|it| !writers::is_client_set(it)) else {
-        return Ok(0);
-    };
-    // The rules may have changed while the backup ran, and restores may have begun.
-    let catalog = confirmed(&attempt.own).await?;
-    let schedule = catalog.schedules.get(set).filter(|it| {
-        !it.is_suspended
-            && it.plan.repository() == Some(&attempt.name)
-            && catalog.fenced_job(attempt.job.0, attempt.job.1).is_ok()
+fn volume_ranges(catalog: &Catalog) -> Vec<[u64; 2]> {
+    let ids = Vec::from_iter(catalog.volumes.live().map(|(id, _)| id.0));
+    ids.chunk_by(|id, next| id + 1 == *next)
+        .map(|it| [it[0], it[it.len() - 1]])
+        .collect()
+}
+
+/// The time that is left for reading. A backup is to end within half its interval, so its reads get the first third.
+fn reading_time(attempt: &Attempt, task: &BackupTask) -> Duration {
+    let (catalog, begun_ms) = (&attempt.catalog, attempt.record.begun_ms);
+    let plan = task
+        .schedule
+        .as_ref()
+        .and_then(|it| catalog.schedules.get(it))
+        .map(|it| &it.plan);
+    let next_ms = plan.and_then(|it| {
+        Calendar::new(&it.pace, &it.time_zone)
+            .ok()?
+            .next_after(begun_ms)
     });
-    let Some(schedule) = schedule else {
-        return Ok(0);
-    };
-    let calendar =
-        Calendar::new(&schedule.plan.pace, &schedule.plan.time_zone).map_err(Error::Invalid)?;
-    backups.retain(|it| {
-        it.set == newest.set
-            && it.id != newest.id
-            && (schedule.has_adopted_set || it.time_ms.max(it.begun_ms) >= schedule.created_ms)
-    });
-    backups.push(newest.clone());
-    // A new volume may have the name of a deleted one, and after a rollback its id.
-    let series = backups.iter().map(|backup| {
-        let volumes = backup.volumes.iter();
-        let volumes = volumes.map(|it| (backup.snapshot.cluster_id, it.id, &it.name));
-        (backup.time_ms, volumes.collect())
-    });
-    let surplus =
-        retention::surplus_backups(schedule.plan.keep(), &calendar, &Vec::from_iter(series));
-    let mut ids = Vec::from_iter(surplus.into_iter().map(|at| backups[at].id.clone()));
-    ids.retain(|id| catalog.restore_from(id).is_none());
-    if !ids.is_empty() {
-        attempt
-            .repository
-            .forget(&ids, &attempt.writer(None))
-            .await?;
-    }
-    Ok(ids.len())
+    let earlier = task
+        .volumes
+        .iter()
+        .filter_map(|it| attempt.known.volumes.get(it)?.newest.as_ref());
+    let since_ms = earlier
+        .map(|it| begun_ms.saturating_sub(it.at_ms))
+        .fold(MANUAL_INTERVAL_MS_MAX, u64::min);
+    let interval_ms = next_ms.map_or(since_ms, |it| it - begun_ms);
+    Duration::from_millis((interval_ms / 3).saturating_sub(now_ms().saturating_sub(begun_ms)))
 }

@@ -1,18 +1,16 @@
 //! Carries the admin API's questions about a repository to a data node, and answers them there.
 
 use super::messages::{ClientQuestion, RepositoryCall, RepositoryReply};
-use super::{opening, writers};
+use super::{opening, pages, writers};
 use crate::node::Node;
 use crate::seams::{Pool, Service};
 use bytes::Bytes;
-use isthmus_api::{
-    Backup, BackupFiles, BackupSet, BackupVolume, FilesPart, SavedSchedule, StagedFiles,
-};
+use isthmus_api::{BackupFiles, BackupSet, FilesPart, StagedFiles};
 use isthmus_catalog::RepositorySettings;
 use isthmus_engine::NodeId;
 use isthmus_repository::{Error, FILE_LIMITS};
 use isthmus_runtime::{Task, timeout};
-use serde::Deserialize;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,9 +18,6 @@ use std::time::Duration;
 const ANSWER_WITHIN: Duration = Duration::from_millis(7800);
 /// A slow listing goes on after its request has timed out, and so fills the cache for the next one.
 const RUNS_WITHIN: Duration = Duration::from_secs(60);
-/// Half of what a call between nodes may carry.
-const PAGE_BYTES_MAX: usize = 4 << 20;
-
 const _: () = assert!(matches!(
     FILE_LIMITS,
     (
@@ -79,59 +74,43 @@ async fn run(own: Arc<Node>, call: RepositoryCall) -> RepositoryReply {
 }
 
 async fn reply(own: &Arc<Node>, call: RepositoryCall) -> Result<RepositoryReply, String> {
-    let (name, settings, prefix, after) = match call {
+    match call {
         RepositoryCall::Open {
             name,
             known,
             access,
-        } => {
-            let (settings, is_new) =
-                opening::configure(own, &name, known.map(|it| *it), *access).await?;
-            let settings = Box::new(settings);
-            return Ok(RepositoryReply::Opened { settings, is_new });
-        }
+        } => opening::configure(own, &name, known.map(|it| *it), *access).await,
         RepositoryCall::Client {
             name,
             settings,
             question,
         } => {
             let reply = serve_client(own, &name, &settings, question).await;
-            return reply.map_err(|it| it.to_string());
+            reply.map_err(|it| it.to_string())
         }
         RepositoryCall::List {
             name,
             settings,
             prefix,
             after,
-        } => (name, settings, prefix, after),
-    };
-    let listed = async { opening::open(own, &name, &settings).await?.list().await };
-    let mut listing = listed.await.map_err(|it| it.to_string())?;
-    listing
-        .backups
-        .sort_by(|a, b| (a.time_ms, &a.id).cmp(&(b.time_ms, &b.id)));
-    let wanted = listing.backups.into_iter().filter(|it| {
-        prefix
-            .as_ref()
-            .is_none_or(|prefix| it.id.starts_with(prefix))
-            && after
-                .as_ref()
-                .is_none_or(|(ms, id)| (it.time_ms, &it.id) > (*ms, id))
-    });
-    let (mut items, mut bytes) = (Vec::new(), 0);
-    for backup in wanted.map(|it| shown(&name, it, prefix.is_some())) {
-        if bytes > PAGE_BYTES_MAX {
-            break;
+            shares_volumes,
+        } => {
+            let listed = async {
+                opening::open(own, &name, &settings)
+                    .await?
+                    .list_matching(prefix.as_deref().unwrap_or_default())
+                    .await
+            };
+            let listing = listed.await.map_err(|it| it.to_string())?;
+            Ok(pages::page(
+                &name,
+                listing,
+                after,
+                prefix.is_some(),
+                shares_volumes,
+            ))
         }
-        bytes += serde_json::to_vec(&backup).map_or(0, |it| it.len());
-        items.push(backup);
     }
-    Ok(RepositoryReply::Backups {
-        items,
-        has_more: bytes > PAGE_BYTES_MAX,
-        foreign: listing.foreign as u64,
-        unreadable: listing.unreadable as u64,
-    })
 }
 
 async fn serve_client(
@@ -165,48 +144,4 @@ async fn serve_client(
             })
         }
     })
-}
-
-fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: bool) -> Backup {
-    // One that a later version has written may not be understood.
-    let saved = backup
-        .schedules
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter(|_| with_schedules);
-    let schedules = saved.filter_map(|it| {
-        let mut schedule = SavedSchedule::deserialize(it).ok()?;
-        let own = schedule
-            .plan
-            .repository
-            .iter_mut()
-            .filter(|it| it.is_empty());
-        own.for_each(|it| it.push_str(repository));
-        Some(schedule)
-    });
-    let volumes = backup.volumes.into_iter().map(|it| BackupVolume {
-        name: it.name,
-        bytes: it.bytes,
-        block_bytes: it.block_bytes,
-        labels: it.labels,
-        policy: it.policy,
-    });
-    Backup {
-        id: backup.id,
-        repository: repository.to_owned(),
-        time_ms: backup.time_ms,
-        cluster: backup.cluster_name,
-        cluster_id: format!("{:016x}", backup.snapshot.cluster_id),
-        set: backup.set,
-        sequence: backup.sequence,
-        labels: backup.labels,
-        files: backup.files,
-        snapshot: backup.snapshot_name,
-        volumes: volumes.collect(),
-        read_bytes: backup.read_bytes,
-        stored_bytes: backup.stored_bytes,
-        metadata_bytes: backup.metadata_bytes,
-        schedules: schedules.collect(),
-    }
 }

@@ -1,11 +1,12 @@
 //! The admin API's questions to a data node about a repository.
 
 use isthmus_api::{
-    Backup, BackupSet, BackupSetQuery, FilesPart, FilesQuery, RepositoryAccess, StageFiles,
-    StagedFiles,
+    Backup, BackupSet, BackupSetQuery, BackupVolume, FilesPart, FilesQuery, RepositoryAccess,
+    StageFiles, StagedFiles,
 };
 use isthmus_catalog::RepositorySettings;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// A question.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,6 +30,9 @@ pub enum RepositoryCall {
         prefix: Option<String>,
         /// The time and the id of the last backup on the page before.
         after: Option<(u64, String)>,
+        /// Whether the asker understands [`SharedVolumes`]. Version 0.3 does not.
+        #[serde(default)]
+        shares_volumes: bool,
     },
     /// Passes on a client's request.
     Client {
@@ -61,6 +65,9 @@ pub enum RepositoryReply {
         settings: Box<RepositorySettings>,
         /// Whether it was initialized.
         is_new: bool,
+        /// Why it takes no backups.
+        #[serde(default)]
+        restore_only: Option<String>,
     },
     /// The page.
     Backups {
@@ -72,6 +79,9 @@ pub enum RepositoryReply {
         foreign: u64,
         /// Those that can't be read.
         unreadable: u64,
+        /// Empty unless it was asked for.
+        #[serde(default)]
+        volumes: SharedVolumes,
     },
     /// The part is staged.
     Staged(StagedFiles),
@@ -81,4 +91,24 @@ pub enum RepositoryReply {
     Set(BackupSet),
     /// Why it failed, and what to do.
     Failed(String),
+}
+
+/// The volumes of a page's backups. Most backups repeat the same ones, so each is sent once.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SharedVolumes {
+    pub(super) distinct: Vec<Arc<BackupVolume>>,
+    /// For each backup, the places of its volumes in `distinct`.
+    pub(super) places: Vec<Vec<usize>>,
+}
+
+impl SharedVolumes {
+    /// Gives the page's backups their volumes.
+    pub fn add_to(self, items: &mut [Backup]) {
+        for (backup, places) in items.iter_mut().zip(self.places) {
+            backup.volumes = places
+                .into_iter()
+                .filter_map(|it| self.distinct.get(it).cloned())
+                .collect();
+        }
+    }
 }

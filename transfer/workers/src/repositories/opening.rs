@@ -2,15 +2,20 @@
 //!
 //! Each use opens the repository anew. So a share that was unmounted or replaced is noticed before anything is written.
 
+use super::messages::RepositoryReply;
 use super::peers;
 use crate::node::Node;
 use isthmus_advice::backups::view::lost_key;
 use isthmus_api::{RepositoryAccess, S3Keys, Secret};
 use isthmus_catalog::RepositorySettings;
 use isthmus_repository::{Access, Credentials, Error, Repository};
-use isthmus_runtime::random;
+use isthmus_runtime::{random, timeout};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A store that takes no writes may be slow to say so.
+const PROBE_WITHIN: Duration = Duration::from_secs(3);
 
 /// What is sealed in the catalog, as JSON. This is a released format.
 #[derive(Default, Serialize, Deserialize)]
@@ -23,6 +28,8 @@ struct Secrets {
     server_side_encryption: Option<String>,
     kms_key_id: Option<String>,
     storage_class: Option<String>,
+    virtual_hosted: bool,
+    unconditional_writes: bool,
 }
 
 /// Opens a repository of the catalog.
@@ -43,7 +50,7 @@ pub async fn open(
     .await
 }
 
-/// Opens the repository with the `given` settings over the `known` ones, or else creates it. Returns its settings, and whether it is new.
+/// Opens the repository with the `given` settings over the `known` ones, or else creates it.
 ///
 /// # Errors
 /// For people.
@@ -52,7 +59,7 @@ pub async fn configure(
     name: &str,
     known: Option<RepositorySettings>,
     given: RepositoryAccess,
-) -> Result<(RepositorySettings, bool), String> {
+) -> Result<RepositoryReply, String> {
     let has_credentials = given.keys.is_some() || given.instance_credentials;
     if given.keys.is_some() && given.instance_credentials {
         return Err("give either keys or the instance's credentials".to_owned());
@@ -101,6 +108,10 @@ pub async fn configure(
     ] {
         *kept = given.or(kept.take()).filter(|it| !it.is_empty());
     }
+    secrets.virtual_hosted = given.virtual_hosted.unwrap_or(secrets.virtual_hosted);
+    secrets.unconditional_writes = given
+        .unconditional_writes
+        .unwrap_or(secrets.unconditional_writes);
     if has_credentials {
         (secrets.keys, secrets.instance_credentials) = (given.keys, given.instance_credentials);
     }
@@ -114,12 +125,13 @@ pub async fn configure(
         None => Repository::create(&access, &cache).await,
     };
     let (repository, is_new) = opened.map_err(|it| it.to_string())?;
-    if known.is_some() {
-        repository
-            .check_conditions()
+    let probed = match is_new {
+        true => None,
+        false => timeout(PROBE_WITHIN, repository.check_conditions())
             .await
-            .map_err(|it| it.to_string())?;
-    }
+            .ok(),
+    };
+    let restore_only = probed.and_then(Result::err).map(|it| it.to_string());
     peers::check_folder(own, (&repository, &settings.url), true).await?;
     if known.is_none() {
         settings.writer = u64::from_le_bytes(random()).max(1);
@@ -129,7 +141,11 @@ pub async fn configure(
     settings.secrets = key
         .seal(&purpose(&settings), plain)
         .map_err(|it| it.to_string())?;
-    Ok((settings, is_new))
+    Ok(RepositoryReply::Opened {
+        settings: Box::new(settings),
+        is_new,
+        restore_only,
+    })
 }
 
 async fn unseal(
@@ -162,6 +178,8 @@ fn access(own: &Node, settings: &RepositorySettings, secrets: &Secrets) -> Acces
         server_side_encryption: secrets.server_side_encryption.clone(),
         kms_key_id: secrets.kms_key_id.clone(),
         storage_class: secrets.storage_class.clone(),
+        is_virtual_hosted: secrets.virtual_hosted,
+        is_unconditional: secrets.unconditional_writes,
         credentials: match secrets.keys.clone() {
             Some(keys) => Credentials::Keys {
                 id: keys.access_key_id.0,

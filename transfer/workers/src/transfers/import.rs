@@ -9,7 +9,7 @@ use crate::transfer_reports::Transfer;
 use futures_util::StreamExt;
 use isthmus_advice::streams;
 use isthmus_api::fallback::STREAM_BROKE_OFF;
-use isthmus_catalog::{Catalog, Intake, IntakeStep, JobId, JobStage};
+use isthmus_catalog::{Catalog, Intake, IntakeStep, JobId, JobStage, Level};
 use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
 use isthmus_runtime::{Stopped, Task, timeout};
@@ -57,11 +57,10 @@ pub async fn run(own: Arc<Node>, job: JobId, stream: ByteStream) -> Result<(), S
             why = stream_job::lost(&own, worker) => Err(why),
             written = import.write() => written.map_err(|error| error.to_string()),
         };
-        let finish = IntakeStep::Finish {
-            note: String::new(),
-        };
         let finished = match written {
-            Ok(()) => (commit_step(&own, worker, finish).await).map_err(|error| error.to_string()),
+            Ok(finish) => {
+                (commit_step(&own, worker, finish).await).map_err(|error| error.to_string())
+            }
             Err(why) => Err(why),
         };
         if let Err(why) = &finished {
@@ -73,7 +72,8 @@ pub async fn run(own: Arc<Node>, job: JobId, stream: ByteStream) -> Result<(), S
 }
 
 impl Import {
-    async fn write(&mut self) -> Result<(), Failure> {
+    /// Returns the step that finishes the job.
+    async fn write(&mut self) -> Result<IntakeStep, Failure> {
         let header = match self.next_item().await? {
             Some(Item::Header(header, _)) => header,
             _ => return Err("the stream has no header".into()),
@@ -104,7 +104,16 @@ impl Import {
                 });
             }
         }
-        Ok(receiver.finish().await?.done().await?)
+        receiver.finish().await?.done().await?;
+        let note = String::new();
+        Ok(match catalog.level >= Level::FOURTH {
+            true => IntakeStep::FinishFrom {
+                note,
+                originals: [].into(),
+                original_ms: header.snapshot.taken_ms,
+            },
+            false => IntakeStep::Finish { note },
+        })
     }
 
     /// None once the stream has ended behind its trailer.

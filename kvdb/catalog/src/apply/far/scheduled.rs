@@ -4,7 +4,7 @@
 use crate::answer::Refusal;
 use crate::command::Cause;
 use crate::level::Level;
-use crate::record::{Catalog, Membership, PointRecord, SnapshotRecord, WorkOwner};
+use crate::record::{Catalog, Membership, PointRecord, Role, SnapshotRecord, WorkOwner};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,8 +54,12 @@ impl Catalog {
     /// The time of a snapshot of these volumes that is taken now: no later than the data of any copy among them.
     pub(in crate::apply) fn data_time_ms(&self, volumes: &BTreeSet<VolumeId>, at_ms: u64) -> u64 {
         let points = volumes.iter().filter_map(|it| self.point_of_copy(*it));
+        // A source that has learned of a failover has taken no writes since.
+        let superseded = (volumes.iter().filter_map(|it| self.protection_of(*it)))
+            .filter(|(_, it)| it.standing.role == Role::Superseded && self.level >= Level::FOURTH);
         points
             .map(|it| self.point_time_ms(it))
+            .chain(superseded.map(|(_, it)| it.role_since_ms))
             .fold(at_ms, u64::min)
     }
 

@@ -237,6 +237,9 @@ impl Catalog {
             at_ms: snapshot.created_ms,
         };
         let base = (task.snapshot).filter(|_| self.hold_count() <= HOLDS_WITH_BASES_MAX);
+        self.edit_health(name, |it| {
+            task.volumes.iter().for_each(|id| _ = it.lost.remove(id))
+        });
         let mut replaced = BTreeSet::new();
         self.edit_backups(name, &task.volumes, |backups| {
             backups.failed = None;
@@ -293,7 +296,13 @@ impl Catalog {
             Some(schedule) => self.end_scheduled_backup(schedule, &task.snapshot_name, state),
             // A client reports its own failures, and a backup by hand would not replace its backup.
             None if matches!(end.outcome, JobOutcome::Failed(_)) && task.files.is_none() => {
-                self.edit_backups(&job.repository, &task.volumes, |it| it.failed = Some(id));
+                // A partial backup has failed only for the volumes that it lacks.
+                let written = task.backup.as_ref().filter(|_| self.level >= Level::FOURTH);
+                self.edit_backups(&job.repository, &task.volumes, |it| {
+                    if it.newest.as_ref().is_none_or(|it| Some(&it.id) != written) {
+                        it.failed = Some(id);
+                    }
+                });
             }
             None => {}
         }
@@ -328,6 +337,7 @@ impl Catalog {
     pub(in crate::apply) fn forget_backups_of(&mut self, id: VolumeId) {
         let mut bases = BTreeSet::new();
         for name in Vec::from_iter(self.repositories.keys().cloned()) {
+            self.edit_health(&name, |it| _ = it.lost.remove(&id));
             let record = self.repositories.get_mut(&name);
             bases.extend(record.and_then(|it| it.volumes.remove(&id)?.base));
         }
@@ -339,6 +349,10 @@ impl Catalog {
         for (name, mut record) in self.repositories.clone() {
             let live = (record.volumes.into_iter()).filter(|(id, _)| self.live_volume(*id).is_ok());
             record.volumes = live.collect();
+            let lost = record.health.lost.into_iter();
+            record.health.lost = lost
+                .filter(|it| record.volumes.contains_key(&it.0))
+                .collect();
             self.repositories.insert(name, record);
         }
         let held = self.snapshots.iter().filter(|(_, it)| it.is_for_backups());
@@ -384,7 +398,7 @@ impl Catalog {
     }
 
     /// Changes the records of those of these volumes that are live.
-    fn edit_backups(
+    pub(super) fn edit_backups(
         &mut self,
         name: &str,
         volumes: &[VolumeId],

@@ -262,11 +262,13 @@ impl Catalog {
             IntakeStep::Done(volume) => {
                 new.volumes.get_mut(volume).ok_or_else(no_member)?.is_done = true
             }
-            IntakeStep::Finish { .. } if old.is_finished => {}
-            IntakeStep::Finish { .. } if old.volumes.values().any(|it| !it.is_done) => {
+            IntakeStep::Finish { .. } | IntakeStep::FinishFrom { .. } if old.is_finished => {}
+            IntakeStep::Finish { .. } | IntakeStep::FinishFrom { .. }
+                if old.volumes.values().any(|it| !it.is_done) =>
+            {
                 return Err(invalid("has volumes that are not done"));
             }
-            IntakeStep::Finish { note } => {
+            IntakeStep::Finish { note } | IntakeStep::FinishFrom { note, .. } => {
                 (new.is_finished, new.note) = (true, cut(note));
                 new.snapshot = new.snapshot.map(|it| self.unused_snapshot_name(&it));
             }
@@ -288,6 +290,17 @@ impl Catalog {
             let provenances =
                 (new.volumes.iter()).filter_map(|(id, it)| Some((*id, it.provenance.clone()?)));
             (self.snapshots).edit(snapshot, |it| it.provenances = provenances.collect());
+            if let &IntakeStep::FinishFrom { original_ms, .. } = step {
+                self.snapshots
+                    .edit(snapshot, |it| it.original_ms = original_ms);
+            }
+        }
+        if let IntakeStep::FinishFrom { originals, .. } = step {
+            for (&volume, &original) in originals.iter().filter(|it| new.volumes.contains_key(it.0))
+            {
+                self.volumes
+                    .edit(volume, |it| it.restored_from = Some(original));
+            }
         }
         let note = (!new.note.is_empty()).then(|| format!("job {id}: {}", new.note));
         self.edit_intake(id, |it| *it = new);

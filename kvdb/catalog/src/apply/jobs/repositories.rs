@@ -8,7 +8,7 @@
 
 use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, check_name, cut};
-use crate::command::{Cause, TaskResult};
+use crate::command::{Cause, TaskFindings, TaskResult};
 use crate::record::{
     Catalog, ClientFiles, Intake, IntakeSource, JobId, JobKind, JobOutcome, JobStage,
     RepositoryCheck, RepositoryJob, RepositoryTask,
@@ -100,6 +100,7 @@ impl Catalog {
         &mut self,
         (id, fence): (JobId, u64),
         result: &TaskResult,
+        findings: &TaskFindings,
         cause: &Cause,
     ) -> Result<Outcome, Refusal> {
         let job = self.worked_job((id, fence))?.clone();
@@ -107,7 +108,10 @@ impl Catalog {
             .missing
             .values()
             .filter_map(|(_, left)| left.as_ref());
-        let mut ids = points.map(|it| &it.id).chain(&result.backup);
+        let mut ids = points
+            .chain(findings.found.values())
+            .map(|it| &it.id)
+            .chain(&result.backup);
         let is_ready = job.backup().map(|it| it.is_ready());
         if ids.any(|it| it.len() != BACKUP_ID_BYTES)
             || is_ready != result.backup.as_ref().map(|_| true)
@@ -118,8 +122,11 @@ impl Catalog {
         }
         let (name, mut news) = (job.repository.as_str(), String::new());
         if let (Some(task), Some(backup)) = (job.backup(), &result.backup) {
-            self.note_backup(&mut news, name, task, backup);
+            let mut task = task.clone();
+            task.volumes.retain(|it| !findings.left_out.contains(it));
+            self.note_backup(&mut news, name, &task, backup);
         }
+        self.note_lost_backups(name, result, findings);
         self.note_missing_backups(&mut news, name, &result.missing);
         if let (RepositoryTask::Check { .. }, Some(record)) =
             (&job.task, self.repositories.get_mut(name))
@@ -147,7 +154,7 @@ impl Catalog {
         }
         // A schedule has its own list of runs, which would push all else out of the audit trail.
         Ok(match job.backup().is_some_and(|it| it.schedule.is_some()) {
-            true if news.is_empty() => Outcome::done(true),
+            true if news.is_empty() && findings.left_out.is_empty() => Outcome::done(true),
             _ => Outcome::Audited(
                 Answer::Done,
                 format!("{end}: {}{news}", cut(&result.summary)),

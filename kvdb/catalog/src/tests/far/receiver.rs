@@ -224,6 +224,7 @@ fn schedules_share_the_newest_point_during_a_transfer_and_it_expires_after_the_l
             name: name.clone(),
             plan: plan.clone(),
             replaces: false,
+            bytes_per_second_max: None,
             space_bytes_max: None,
         }));
         let run = Some(Box::new(DueRun {

@@ -34,6 +34,7 @@ fn upgraded_receiver() -> Catalog {
             schedule: None,
             is_deleted: false,
             holds: [].into(),
+            original_ms: None,
             provenances: [(DB, provenance)].into(),
         };
         catalog.snapshots.insert(snapshot, record);

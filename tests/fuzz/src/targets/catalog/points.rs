@@ -122,6 +122,7 @@ fn about_schedule(
     });
     Command::Schedule(match random.below(8) {
         0..=1 => ScheduleCommand::Create {
+            bytes_per_second_max: None,
             space_bytes_max: None,
             name,
             plan,

@@ -1,0 +1,51 @@
+//! The evidence about a repository that its jobs have found, and the plan of its checks (I20, decision 89).
+
+use imbl::OrdMap;
+use isthmus_engine::VolumeId;
+use serde::{Deserialize, Serialize};
+
+/// All times are in ms since 1970.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepositoryHealth {
+    /// When the cluster checks it.
+    pub checks: CheckPlan,
+    /// When its last check ended, with or without a result.
+    pub check_ended_ms: u64,
+    /// Damage that a job has met, and that no check has examined yet.
+    pub suspicion: Option<Incident>,
+    /// Why its last check had no result.
+    pub failed_check: Option<Incident>,
+    /// Why its last prune failed.
+    pub failed_prune: Option<Incident>,
+    /// The volumes whose newest backup has vanished or is damaged, with that backup's time.
+    pub lost: OrdMap<VolumeId, u64>,
+}
+
+/// The automatic checks of a repository.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckPlan {
+    /// Zero turns them off.
+    pub every_seconds: u64,
+    /// The share of the data that each one reads.
+    pub read_per_mille: u16,
+}
+
+/// A job's bad news.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Incident {
+    /// When it was recorded.
+    pub at_ms: u64,
+    /// The id of the cluster's newest job then.
+    pub last_job: u64,
+    /// For people.
+    pub text: String,
+}
+
+impl Default for CheckPlan {
+    fn default() -> CheckPlan {
+        CheckPlan {
+            every_seconds: 7 * 86_400,
+            read_per_mille: 10,
+        }
+    }
+}

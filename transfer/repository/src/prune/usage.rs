@@ -1,0 +1,167 @@
+//! Finds the blobs that snapshots need, and chooses the packs to rewrite.
+
+use crate::error::Error;
+
+use crate::index::{Index, Place};
+use crate::meter::Meter;
+use crate::pack::Kind;
+use crate::repository::Repository;
+use crate::snapshot;
+use crate::task::blocking;
+use crate::tree::reader::{self, Walk};
+use serde::de::IgnoredAny;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Packs are rewritten until at most this share of the repository is unused, as in restic.
+const UNUSED_PERCENT_MAX: u64 = 5;
+/// A pack is rewritten in memory.
+const REPACKED_BYTES_MAX: u64 = 64 << 20;
+/// A blob's entry in its pack's header, and the rest of that header.
+pub(super) const ENTRY_BYTES: u64 = 41;
+const HEADER_BYTES: u64 = 36;
+
+pub(super) struct Usage {
+    /// A bit for each place.
+    places: Vec<u64>,
+    /// For each pack.
+    pub used_bytes: Vec<u64>,
+    /// Pairs of packs: the first has the chosen copy of a blob, and the second a spare one.
+    pub spares: BTreeSet<(u32, u32)>,
+    /// The backups that are missing, and whose data counts as used.
+    pub spared_backups: u64,
+}
+
+impl Usage {
+    pub async fn survey(
+        repository: &Repository,
+        index: &Arc<Index>,
+        now_ms: i64,
+        meter: &Meter,
+    ) -> Result<Self, Error> {
+        let mut usage = Self {
+            places: vec![0; index.place_count().div_ceil(64)],
+            used_bytes: vec![0; index.packs.len()],
+            spares: BTreeSet::new(),
+            spared_backups: 0,
+        };
+        let (mut walk, present) = (
+            Walk::default(),
+            repository.store.list_ids(snapshot::FOLDER).await?,
+        );
+        let mut roots = BTreeSet::new();
+        for &id in &present {
+            // Nobody may remove a snapshot under our lock, and `restic tag` would have written another.
+            let file = repository.read_snapshot::<IgnoredAny>(id).await?;
+            roots.insert(file.ok_or(Error::LockLost)?.tree);
+            meter.tick();
+        }
+        walk.add(&Vec::from_iter(roots.iter().copied()))?;
+        usage = usage
+            .walk(repository, index, &mut walk, true, meter)
+            .await?;
+        for tree in repository.absent_trees(&present, now_ms).await? {
+            usage.spared_backups += u64::from(
+                roots.insert(tree) && index.places(tree, Kind::Tree)?.iter().any(Place::exists),
+            );
+            walk.add(&[tree])?;
+        }
+        // `restic prune` may have taken any part of these.
+        usage.walk(repository, index, &mut walk, false, meter).await
+    }
+
+    pub fn has(&self, place: &Place) -> bool {
+        self.places[place.number / 64] >> (place.number % 64) & 1 == 1
+    }
+
+    /// The numbers of the packs to rewrite.
+    pub fn sparse_packs(&self, index: &Index) -> BTreeSet<u32> {
+        let sizes = index
+            .packs
+            .iter()
+            .zip(&self.used_bytes)
+            .zip(0..)
+            .filter_map(|((pack, &used), number)| {
+                let bytes = pack
+                    .bytes
+                    .filter(|it| pack.is_sound && used > 0 && *it <= REPACKED_BYTES_MAX)?;
+                Some((
+                    used * 1000 / bytes.max(1),
+                    bytes.saturating_sub(used + HEADER_BYTES),
+                    number,
+                ))
+            });
+        let mut sizes = Vec::from_iter(sizes);
+        sizes.sort_unstable();
+        let allowed = self.used_bytes.iter().sum::<u64>() / 100 * UNUSED_PERCENT_MAX;
+        let mut excess = sizes
+            .iter()
+            .map(|it| it.1)
+            .sum::<u64>()
+            .saturating_sub(allowed);
+        let mut chosen = BTreeSet::new();
+        for (_, unused, number) in sizes {
+            if excess > 0 && unused > 0 {
+                chosen.insert(number);
+                excess = excess.saturating_sub(unused);
+            }
+        }
+        chosen
+    }
+
+    async fn walk(
+        mut self,
+        repository: &Repository,
+        index: &Arc<Index>,
+        walk: &mut Walk,
+        is_strict: bool,
+        meter: &Meter,
+    ) -> Result<Self, Error> {
+        while let Some(id) = walk.pop() {
+            if !is_strict && !index.places(id, Kind::Tree)?.iter().any(Place::exists) {
+                continue;
+            }
+            let (tree, index) = (
+                reader::read(repository, index, id, meter).await?,
+                index.clone(),
+            );
+            walk.add(&tree.subtrees)?;
+            let marked = blocking(move || {
+                self.add(&index.places(id, Kind::Tree)?);
+                let mut previous = None;
+                for item in tree.content.iter_from(0) {
+                    let (_, id) = item?;
+                    if previous.replace(id) != Some(id)
+                        && !self.add(&index.places(id, Kind::Data)?)
+                        && is_strict
+                    {
+                        return Err(Error::unreadable(
+                            format!("blob {id:.8}"),
+                            "a snapshot needs it, but no pack has it",
+                        ));
+                    }
+                }
+                Ok(self)
+            });
+            self = marked.await?;
+        }
+        Ok(self)
+    }
+
+    /// Keeps a blob's best copy, or all of them if none is sound. Returns whether it has any.
+    fn add(&mut self, places: &[Place]) -> bool {
+        let Some(best) = places.first() else {
+            return false;
+        };
+        for place in places {
+            if best.pack.is_sound && place.number != best.number {
+                self.spares.insert((best.pack_number, place.pack_number));
+            } else if !self.has(place) {
+                self.places[place.number / 64] |= 1 << (place.number % 64);
+                self.used_bytes[place.pack_number as usize] +=
+                    u64::from(place.blob.length) + ENTRY_BYTES;
+            }
+        }
+        true
+    }
+}

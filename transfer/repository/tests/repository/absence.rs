@@ -1,0 +1,100 @@
+//! A missing index file or snapshot file costs no data.
+
+use crate::disk::*;
+use crate::site::*;
+use isthmus_repository::*;
+use std::fs;
+
+#[tokio::test]
+async fn a_lost_or_damaged_index_is_rebuilt_from_the_packs() {
+    for (is_lost, job) in [
+        (true, "backup"),
+        (false, "backup"),
+        (true, "check"),
+        (false, "check"),
+        (true, "prune"),
+    ] {
+        let site = Site::folder();
+        let repository = site.create().await;
+        let mut disk = Disk::full(MIB, 1);
+        let first = back_up(&repository, &mut disk, 1, None).await;
+        // This fills the cache.
+        assert_restores(&repository, &first, &disk.data).await;
+        let index = site.files("index").remove(0);
+        match is_lost {
+            true => fs::remove_file(&index).unwrap(),
+            false => fs::write(&index, "cut").unwrap(),
+        }
+        assert_restores(&repository, &first, &disk.data).await;
+        match job {
+            "backup" => {
+                assert_eq!(
+                    back_up(&repository, &mut disk, 2, Some(&first))
+                        .await
+                        .read_bytes,
+                    0
+                );
+                let _ = fs::remove_file(&index);
+            }
+            "check" => {
+                let report = check(&repository, 0).await;
+                assert!(report.is_ok() && report.reindexed_packs == 3, "{report:?}");
+            }
+            _ => assert_eq!(prune(&repository).await.unwrap().deleted_packs, 0),
+        }
+        site.restic("--no-lock check --read-data");
+    }
+}
+
+#[tokio::test]
+async fn a_prune_spares_a_missing_backup_for_a_month() {
+    let site = Site::folder();
+    let repository = site.create().await;
+    let mut disk = Disk::full(MIB, 1);
+    let first = back_up(&repository, &mut disk, 1, None).await;
+    let (snapshot, away) = (
+        site.files("snapshots").remove(0),
+        site.folder.path().join("away"),
+    );
+    fs::rename(&snapshot, &away).unwrap();
+    assert_eq!(check(&repository, 0).await.absent_backups, 1);
+    for _ in 0..2 {
+        let report = prune(&repository).await.unwrap();
+        assert_eq!((report.deleted_packs, report.spared_backups), (0, 1));
+    }
+    fs::rename(&away, &snapshot).unwrap();
+    assert_restores(&repository, &first, &disk.data).await;
+
+    fs::remove_file(snapshot).unwrap();
+    fs::File::open(&site.files("isthmus/missed")[0])
+        .unwrap()
+        .set_modified(std::time::UNIX_EPOCH)
+        .unwrap();
+    assert_eq!(prune(&repository).await.unwrap().deleted_packs, 3);
+}
+
+#[tokio::test]
+async fn a_backup_reports_a_missing_pack_and_a_check_notices_its_return() {
+    let site = Site::folder();
+    let repository = site.create().await;
+    let mut disk = Disk::full(MIB, 1);
+    let first = back_up(&repository, &mut disk, 1, None).await;
+    let (pack, away) = (site.packs().remove(0), site.folder.path().join("away"));
+    fs::rename(&pack, &away).unwrap();
+    for (number, is_new) in [(2, true), (3, false)] {
+        let meter = Meter::default();
+        repository
+            .backup(request(Disk::full(MIB, 2), number, None), &meter)
+            .await
+            .unwrap();
+        assert_eq!(meter.damage().unwrap().is_new, is_new);
+        assert_eq!(
+            check(&repository, 0).await.broken,
+            [(first.id.clone(), Some([7].into()))].into()
+        );
+    }
+    prune(&repository).await.unwrap();
+    fs::rename(&away, &pack).unwrap();
+    assert!(check(&repository, 0).await.is_ok() && site.is_tidy());
+    assert_restores(&repository, &first, &disk.data).await;
+}

@@ -1,0 +1,172 @@
+//! Applies a schedule's keep rules to its backup set, for each volume separately (I22).
+
+use super::attempt::{Attempt, confirmed};
+use super::upkeep::{add_count, identity};
+use crate::repositories::writers::is_client_set;
+use isthmus_catalog::{Level, TaskResult};
+use isthmus_control::schedules::retention::{self, Candidate};
+use isthmus_control::schedules::{Calendar, subjects};
+use isthmus_engine::VolumeId;
+use isthmus_repository::{Backup, Error, Set};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Backups that one run rewrites, so that it ends in time. Later runs do the rest.
+const NARROWED_MAX: usize = 16;
+
+/// One volume's backups by one cluster. A new volume may have the name of a deleted one, and after a rollback its number too.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Series<'a> {
+    cluster_id: u64,
+    number: u64,
+    created_ms: u64,
+    name: &'a str,
+}
+
+/// Adds what it did to the result. `newest` always stays, even if a clock has gone back.
+pub async fn apply(
+    attempt: &Attempt,
+    newest: &Backup,
+    mut backups: Vec<Backup>,
+    result: &mut TaskResult,
+) -> Result<(), Error> {
+    let Some(set) = newest.set.as_ref().filter(|it| !is_client_set(it)) else {
+        return Ok(());
+    };
+    // The rules may have changed while the backup ran, and restores may have begun.
+    let (catalog, repository) = (confirmed(&attempt.own).await?, &attempt.repository);
+    let schedule = catalog.schedules.get(set).filter(|it| {
+        !it.is_suspended
+            && it.plan.repository() == Some(&attempt.name)
+            && catalog.fenced_job(attempt.job.0, attempt.job.1).is_ok()
+    });
+    let Some(schedule) = schedule else {
+        return Ok(());
+    };
+    let is_suspect = catalog
+        .repositories
+        .get(&attempt.name)
+        .is_some_and(|it| it.health.suspicion.is_some());
+    if is_suspect || attempt.meter.damage().is_some_and(|it| it.is_new) {
+        if catalog.level < Level::FOURTH {
+            // This level has no other way to warn.
+            return Err(Error::Invalid(format!(
+                "the repository is damaged: run domain-ctl check repository {}",
+                attempt.name
+            )));
+        }
+        result
+            .summary
+            .push_str("; its keep rules wait for a check of the repository");
+        return Ok(());
+    }
+    let calendar =
+        Calendar::new(&schedule.plan.pace, &schedule.plan.time_zone).map_err(Error::Invalid)?;
+    backups.retain(|it| {
+        it.set == newest.set
+            && it.id != newest.id
+            && (schedule.has_adopted_set || it.time_ms.max(it.begun_ms) >= schedule.created_ms)
+    });
+    let (mut doomed, mut narrowed) = (remove_replaced(&mut backups), BTreeMap::new());
+    backups.push(newest.clone());
+    // A volume that is still selected, but missing in newer backups, keeps its last points with the whole group.
+    let selected = subjects::find(&catalog, &schedule.plan.subjects)
+        .map_err(Error::Invalid)?
+        .volumes;
+    let is_selected = |it: &Series<'_>| {
+        it.cluster_id == catalog.cluster_id && selected.contains(&VolumeId(it.number))
+    };
+    for (backup, kept) in backups.iter().zip(retention::kept_volumes(
+        schedule.plan.keep(),
+        &calendar,
+        &candidates(&backups),
+    )) {
+        let may_narrow =
+            catalog.level >= Level::FOURTH && !backup.is_damaged && narrowed.len() < NARROWED_MAX;
+        if kept.is_empty() {
+            doomed.push(backup.id.clone());
+        } else if may_narrow && kept.len() < backup.volumes.len() && !kept.iter().any(is_selected) {
+            narrowed.insert(
+                backup.id.clone(),
+                kept.iter().map(|it| it.name.to_owned()).collect(),
+            );
+        }
+    }
+    doomed.retain(|id| catalog.restore_from(id).is_none());
+    narrowed.retain(|id, _| catalog.restore_from(id).is_none());
+    if doomed.is_empty() && narrowed.is_empty() {
+        return Ok(());
+    }
+    if !repository.can_delete().await? {
+        result
+            .summary
+            .push_str("; its keep rules delete nothing, because the store's keys may not");
+        return Ok(());
+    }
+    let set = Set {
+        name: set.clone(),
+        writer: attempt.writer(None),
+    };
+    if !doomed.is_empty() {
+        repository.forget(&doomed, &set.writer).await?;
+        result
+            .summary
+            .push_str(&format!("; its keep rules deleted {}", doomed.len()));
+    }
+    result.has_forgotten = true;
+    if !narrowed.is_empty() {
+        let count = repository.narrow(&set, &narrowed, &attempt.meter).await?;
+        add_count(
+            &mut result.summary,
+            "older backups that now hold fewer volumes",
+            count as u64,
+        );
+    }
+    Ok(())
+}
+
+/// A worker may have stopped between writing a narrowed backup and deleting the old one. Returns the ids of those.
+fn remove_replaced(backups: &mut Vec<Backup>) -> Vec<String> {
+    let replaced = BTreeSet::from_iter(
+        backups
+            .iter()
+            .filter(|it| !it.is_damaged)
+            .flat_map(|it| it.former_ids.clone()),
+    );
+    backups
+        .extract_if(.., |it| replaced.contains(&it.id))
+        .map(|it| it.id)
+        .collect()
+}
+
+fn candidates(backups: &[Backup]) -> Vec<Candidate<Series<'_>>> {
+    let (mut candidates, mut creations) = (Vec::new(), BTreeMap::new());
+    for backup in backups.iter().rev() {
+        let volumes = backup.volumes.iter().map(|it| {
+            let series = Series {
+                cluster_id: backup.snapshot.cluster_id,
+                number: it.id,
+                created_ms: 0,
+                name: &it.name,
+            };
+            // Backups of version 0.3 continue in the next one that has an identity, unless that volume is younger.
+            let (next_ms, own_ms) = (
+                creations.entry(series).or_insert(0),
+                identity(backup, it).created_ms,
+            );
+            if own_ms > 0 || *next_ms > backup.time_ms {
+                *next_ms = own_ms;
+            }
+            Series {
+                created_ms: *next_ms,
+                ..series
+            }
+        });
+        candidates.push(Candidate {
+            at_ms: backup.time_ms,
+            volumes: volumes.collect(),
+            is_damaged: backup.is_damaged,
+        });
+    }
+    candidates.reverse();
+    candidates
+}
