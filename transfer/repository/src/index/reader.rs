@@ -91,7 +91,7 @@ impl PackReader {
         self.bad.lock().keys().copied().collect()
     }
 
-    /// What is wrong with a pack that has failed.
+    /// A bad pack's fault, for people.
     pub fn describe(&self, pack: Id) -> String {
         let known = self.bad.lock().get(&pack).cloned();
         known.unwrap_or_else(|| format!("pack {pack:.8} is damaged or missing"))

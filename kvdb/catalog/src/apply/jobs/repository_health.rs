@@ -13,7 +13,7 @@ use crate::record::{
     RepositoryTask,
 };
 
-/// Who begins automatic checks. No user's name has a space.
+/// The user name of automatic checks. No user's name has a space.
 const CHECKER: &str = "the check schedule";
 /// Lets a mirror catch up, or an operator put a file back.
 const SUSPICION_DELAY_MS: u64 = 60_000;
