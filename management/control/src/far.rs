@@ -241,9 +241,10 @@ pub fn spare_bytes(catalog: &Catalog, reports: &Reports) -> BTreeMap<NodeId, u64
 
 fn cut(catalog: &Catalog, name: &str, record: &ProtectionRecord, now_ms: u64) -> ProtectionCommand {
     match group(catalog, name, &record.plan.subjects) {
-        (volumes, note) if volumes.is_empty() => ProtectionCommand::Problem(
-            note.unwrap_or_else(|| "no volume matches its selector".to_owned()),
-        ),
+        (volumes, note) if volumes.is_empty() => ProtectionCommand::Problem(note.map_or_else(
+            || "no volume matches its selector".to_owned(),
+            |it| format!("no points are cut, because all {it}"),
+        )),
         (volumes, note) => ProtectionCommand::Cut {
             after: record.last_number,
             snapshot: run_name(name, now_ms),

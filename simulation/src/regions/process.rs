@@ -95,7 +95,7 @@ impl World {
                     process.adapter.view.publish(running.catalog);
                 }
                 (_, Some(_)) => self.start_process(place),
-                (Some(_), None) => drop(self.processes.remove(&place)),
+                (Some(_), None) => self.end_process(place),
                 (None, None) => {}
             }
         }
@@ -107,6 +107,14 @@ impl World {
             let mut processes = self.processes.iter().filter(|(place, _)| place.0 == end);
             processes.all(|(_, it)| it.node.machine.key(peer.pairing.token.key).is_none())
         })
+    }
+
+    /// A point's readers last while any node of their cluster runs.
+    fn end_process(&mut self, place: Place) {
+        self.processes.remove(&place);
+        if self.processes.keys().all(|it| it.0 != place.0) {
+            self.disks.readers.lock().retain(|it, _| it.0 != place.0);
+        }
     }
 
     fn start_process(&mut self, place @ (end, index): Place) {

@@ -2,12 +2,13 @@
 //!
 //! Reading order: `client` (requests to a peer), `relay` (the same through another node), `callbacks` (the answers to a peer that has no
 //! route), `turn` (which node polls and inspects), `polling` (hears the peer, and begins transfers), `inspection` (which points are
-//! usable), `receiving` (the worker of a transfer), `pace` (its rate limit and progress), `room` (its need for space), [`serving`] (answers
-//! a peer), [`calls`] (what the admin API asks for).
+//! usable), `hand_over` (when a relocation may end), `receiving` (the worker of a transfer), `pace` (its rate limit and progress), `room`
+//! (its need for space), [`serving`] (answers a peer), [`calls`] (what the admin API asks for).
 
 mod callbacks;
 pub mod calls;
 mod client;
+mod hand_over;
 pub(crate) mod inspection;
 mod pace;
 pub(crate) mod polling;

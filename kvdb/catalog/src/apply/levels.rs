@@ -103,10 +103,14 @@ impl Catalog {
         if self.level < Level::THIRD && to >= Level::THIRD {
             self.assume_choices();
         }
-        if self.level < Level::FOURTH && to >= Level::FOURTH {
+        let reaches_fourth = self.level < Level::FOURTH && to >= Level::FOURTH;
+        if reaches_fourth {
             self.date_points();
         }
         self.level = to;
+        if reaches_fourth {
+            self.doubt_copies_set_back();
+        }
         // Whoever has said nothing is off, or never was on.
         for (id, node) in &mut self.nodes {
             let report = reports.get(id).filter(|_| !node.is_declared_off);

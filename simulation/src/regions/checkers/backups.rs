@@ -71,7 +71,7 @@ impl World {
         }
     }
 
-    /// A backup needs only its own snapshot, and not its base.
+    /// A backup needs only its own snapshot without bad blocks, and not its base.
     fn check_failed_backup(&mut self, end: usize, task: &BackupTask, why: &str) {
         let holds = |node, volume| {
             self.ends[end]
@@ -81,6 +81,7 @@ impl World {
                 .any(|it| Some(it.snapshot) == task.snapshot)
         };
         if why.contains("has not come here yet")
+            && !why.contains("does not match its checksum")
             && self
                 .able_nodes(end)
                 .into_iter()

@@ -16,12 +16,18 @@ pub struct Keeping {
     gone: BTreeMap<PointId, (usize, bool)>,
     /// The points that have had a flaw. A transfer ignores them, and they may become usable again while it runs.
     flawed: BTreeSet<PointId>,
+    /// Each arrival with its time. A cluster that was rolled back replays some from its log, which are no transfers.
+    arrivals: BTreeSet<(PointId, Option<u64>)>,
 }
 
 impl World {
     pub(super) fn check_keeping(&mut self, commit: Commit<'_>) {
         let Some([before, after]) = commit.protections().filter(|_| !commit.is_forced()) else {
-            self.checkers.keeping = Keeping::default();
+            let arrivals = std::mem::take(&mut self.checkers.keeping.arrivals);
+            self.checkers.keeping = Keeping {
+                arrivals,
+                ..Keeping::default()
+            };
             return;
         };
         let (old, new) = (
@@ -36,7 +42,11 @@ impl World {
             .iter()
             .find(|it| it.received_ms.is_some() && !old.contains(it))
         {
-            self.checkers.keeping.last_transferred = Some(arrived.id);
+            let keeping = &mut self.checkers.keeping;
+            keeping.last_transferred = keeping
+                .arrivals
+                .insert((arrived.id, arrived.received_ms))
+                .then_some(arrived.id);
             // While both ends served, this one may have cut a point with the same id.
             self.checkers
                 .keeping
@@ -47,6 +57,8 @@ impl World {
                 .usable_points(before)
                 .rfind(|it| !self.checkers.keeping.flawed.contains(&it.id))
                 .filter(|it| it.id.number >= arrived.id.number)
+                // After a loss, a hand-over fetches its point again.
+                .filter(|it| it.id != arrived.id || before.received.is_some())
             {
                 let what = format!(
                     "{}: point {} has arrived after point {}",

@@ -78,8 +78,11 @@ impl Operator {
             Step::ReadPoint { for_us } => {
                 let read = (end, points.last()?.snapshot);
                 self.world
-                    .with(move |it| _ = it.disks.readers.lock().entry(read).or_insert(it.now))
-                    .await;
+                    .with(move |it| {
+                        it.processes.keys().find(|it| it.0 == end)?;
+                        Some(*it.disks.readers.lock().entry(read).or_insert(it.now))
+                    })
+                    .await?;
                 self.sleep_during_faults(for_us).await;
                 return self
                     .world

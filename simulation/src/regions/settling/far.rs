@@ -2,7 +2,7 @@
 //! clients out.
 
 use crate::regions::checkers::{Rule, images};
-use crate::regions::operator::{Operator, VOLUMES, insist, until};
+use crate::regions::operator::{Operator, insist, until};
 use crate::regions::plan::Step;
 use crate::regions::world::{ENDS, Handle, PROTECTION, World};
 use isthmus_catalog::{Level, ProtectionCommand, ProtectionRecord, Role};
@@ -53,11 +53,12 @@ async fn until_roles_rest(world: &Handle) -> Option<()> {
             || matches!(it.standing.role, Role::FailingOver { .. })
     };
     let rests = move |world: &World| {
-        world.pair().is_none_or(|it| {
-            have_heard(it)
-                && !it.into_iter().any(is_busy)
-                && (world.source().is_some() || world.may_need_choice())
-        })
+        world.has_lost_last_point()
+            || world.pair().is_none_or(|it| {
+                have_heard(it)
+                    && !it.into_iter().any(is_busy)
+                    && (world.source().is_some() || world.may_need_choice())
+            })
     };
     if until(world, POINT_WITHIN, rests).await {
         return Some(());
@@ -141,6 +142,25 @@ impl World {
         Some([self.protection(0)?, self.protection(1)?]).filter(|[east, west]| east.id == west.id)
     }
 
+    /// Whether a receiver below level 4 has lost the point that was handed over, and asks the operator to act. It can't fetch a point again.
+    fn has_lost_last_point(&self) -> bool {
+        self.pair().is_some_and(|pair| {
+            (0..2).any(|end| {
+                let (catalog, record) = (self.catalog(end), pair[end]);
+                catalog.level < Level::FOURTH
+                    && matches!(
+                        (record.standing.role, pair[1 - end].standing.role),
+                        (Role::Receiver, Role::HandedOver { .. })
+                    )
+                    && catalog.volumes.values().any(|it| it.loss.is_some())
+                    && record
+                        .problem
+                        .as_ref()
+                        .is_some_and(|it| it.contains("fail over at the old source"))
+            })
+        })
+    }
+
     /// The end that serves, if the other one is its receiver.
     fn source(&self) -> Option<usize> {
         let pair = self.pair()?;
@@ -204,10 +224,7 @@ impl Operator {
                     .chain(&it.refusal)
                     .chain(&it.details.cut_failure)
             });
-            problems.any(|it| {
-                !it.starts_with("volumes are left out")
-                    || VOLUMES.iter().all(|name| it.contains(name))
-            })
+            problems.any(|it| !it.starts_with("volumes are left out"))
         };
 
         // A problem may be left over from the faults.

@@ -1,7 +1,7 @@
 //! One data node asks a peer for its state, commits what has changed, and begins the transfers that are due.
 
 use super::client::PeerError;
-use super::{relay, turn};
+use super::{hand_over, relay, turn};
 use crate::commit::{CommitError, Patience};
 use crate::node::Node;
 use crate::seams::{Observer, ProposeError};
@@ -82,11 +82,22 @@ impl Poller {
     async fn hear(&self, pairing: &Pairing, request: StateRequest) -> Result<u32, String> {
         let asked = relay::call(&self.own, pairing, endpoints::peering_state::PATH, &request);
         let StateReply {
-            announcement,
+            mut announcement,
             details,
             tag,
             ..
         } = asked.await.map_err(|it| it.to_string())?;
+        for (name, why) in hand_over::postpone(
+            &self.own.kvdb.catalog(),
+            pairing.cluster_id,
+            &mut announcement,
+        ) {
+            self.commit(FarCommand::Protection(
+                name,
+                ProtectionCommand::Problem(why),
+            ))
+            .await?;
+        }
         let heard = match details.filter(|_| self.own.kvdb.catalog().level >= Level::FOURTH) {
             Some(details) => PeerCommand::HeardInDetail(pairing.cluster_id, announcement, details),
             None => PeerCommand::Heard(pairing.cluster_id, announcement),

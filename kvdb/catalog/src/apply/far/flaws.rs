@@ -6,7 +6,7 @@
 use crate::answer::{Answer, Refusal};
 use crate::apply::Outcome;
 use crate::level::Level;
-use crate::record::{Catalog, Flaw, PointRecord, ProtectionRecord};
+use crate::record::{Catalog, Flaw, LossCause, PointRecord, ProtectionRecord};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
@@ -71,6 +71,40 @@ impl Catalog {
         })
     }
 
+    /// A copy whose loss was accepted after the newest point had arrived. Below level 4, nothing else records that.
+    #[must_use]
+    pub fn copy_set_back(&self, record: &ProtectionRecord) -> Option<VolumeId> {
+        let newest = self.points(record).next_back()?;
+        let received_ms = newest
+            .received_ms
+            .filter(|_| record.standing.role.has_copies())?;
+        self.volumes_of_point(record, newest)
+            .into_iter()
+            .find(|id| {
+                let loss = self.volumes.get(id).and_then(|it| it.loss.as_ref());
+                loss.is_some_and(|it| {
+                    matches!(it.cause, LossCause::Accepted { .. }) && it.at_ms >= received_ms
+                })
+            })
+    }
+
+    /// The level has just risen to 4.
+    pub(in crate::apply) fn doubt_copies_set_back(&mut self) {
+        for id in Vec::from_iter(
+            self.far
+                .protections
+                .values()
+                .filter_map(|it| self.copy_set_back(it)),
+        ) {
+            self.doubt_points(id);
+        }
+    }
+
+    /// Whether the volumes may be older than this newest point. A point that was lost can return with a replica, but their content does not.
+    pub(super) fn may_lag_behind(&self, record: &ProtectionRecord, newest: PointRecord) -> bool {
+        self.level >= Level::FOURTH && record.received != Some(newest.id)
+    }
+
     /// The volume has just become stranded. Its transfer or failover could neither finish nor be undone, and would block all later ones.
     pub(in crate::apply) fn abandon_copy(&mut self, id: VolumeId) {
         let Some(copy) = self
@@ -114,7 +148,7 @@ impl Catalog {
                     *flaw = Flaw::Unchecked;
                 }
             }
-            // So that a failover restores its point, and does not take the volumes as they are.
+            // So that neither a failover nor a hand-over takes the volumes as they are.
             it.received = None;
         });
     }

@@ -229,7 +229,8 @@ impl Catalog {
         let here = self
             .points(&record)
             .next_back()
-            .filter(|it| is_idle && it.received_ms.is_some() && record.flaw(*it).is_none());
+            .filter(|it| is_idle && it.received_ms.is_some() && record.flaw(*it).is_none())
+            .filter(|it| !self.may_lag_behind(&record, *it));
         let may_hand_over = !theirs.is_doubted && (!record.is_demoted || theirs.request.is_some());
         let there =
             (theirs.newest).filter(|it| may_hand_over && self.point(&record, *it).is_some());

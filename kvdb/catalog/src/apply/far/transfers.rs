@@ -22,10 +22,18 @@ impl Catalog {
     #[must_use]
     pub fn wanted_point(&self, record: &ProtectionRecord) -> Option<PointId> {
         let (heard, relation) = record.peer_state()?;
-        // A point that is lost or damaged is fetched again.
+        // A point that is lost or damaged is fetched again. So is a hand-over's, if the volumes may not hold it.
+        let is_handed_over = matches!(heard.standing.role, Role::HandedOver { .. });
+        let is_needed_again = |it: &PointRecord| {
+            is_handed_over
+                && heard.newest == Some(it.id)
+                && record.flaw(*it).is_none()
+                && self.may_lag_behind(record, *it)
+        };
         let newest = self
             .points(record)
             .rfind(|it| record.flaw(*it) <= Some(Flaw::Unchecked))
+            .filter(|it| !is_needed_again(it))
             .map(|it| it.id);
         let is_free =
             record.transfer.is_none() && record.restore.is_none() && !record.is_suspended();
