@@ -79,9 +79,7 @@ impl Repository {
         };
         let outcome = Box::pin(async {
             let Stored { tree, manifest } = run.run(staged).await?;
-            if !request.is_compatible {
-                self.write_receipt(&manifest.backup.id, tree).await?;
-            }
+            self.write_receipt(&manifest.backup.id, tree).await?;
             Ok(manifest.backup)
         })
         .await;

@@ -138,7 +138,8 @@ async fn check(
     }
     run.read_packs(per_mille).await?;
     for id in snapshots {
-        match run.check_snapshot(id).await {
+        let needs_receipt = lock.is_some() && receipts.binary_search(&id).is_err();
+        match run.check_snapshot(id, needs_receipt).await {
             Err(Error::Unreadable { what, why }) => {
                 run.report.broken.entry(id.to_string()).or_default();
                 run.report
@@ -245,7 +246,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn check_snapshot(&mut self, id: Id) -> Result<(), Error> {
+    /// Version 0.3 and `restic tag` write no receipts, so the check adds them.
+    async fn check_snapshot(&mut self, id: Id, needs_receipt: bool) -> Result<(), Error> {
         let (repository, index) = (self.repository, self.index.clone());
         let Some(mut file) = repository.read_snapshot(id).await? else {
             return Ok(());
@@ -257,6 +259,12 @@ impl Run<'_> {
             return Ok(());
         };
         self.report.backups += 1;
+        if needs_receipt
+            && let Err(error) = repository.write_receipt(&id.to_string(), stored.tree).await
+            && !error.forbids_writing()
+        {
+            return Err(error);
+        }
         let root = tree::reader::read(repository, &index, stored.tree, self.meter).await;
         if let Ok(_) | Err(Error::Unreadable { .. }) = &root {
             self.check_volumes(&stored, root.as_ref().ok()).await?;

@@ -20,7 +20,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use isthmus_runtime::timeout;
 use isthmus_transfer::{Image, Target, VolumeError};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,6 +53,8 @@ pub struct Restorer<'a> {
     index: Arc<Index>,
     root: Option<Tree>,
     reloads: usize,
+    /// By volume: the bytes that the meter expects already.
+    announced: BTreeMap<String, u64>,
 }
 
 impl Repository {
@@ -76,6 +78,7 @@ impl Repository {
             index,
             root: None,
             reloads: 0,
+            announced: BTreeMap::new(),
         })
     }
 }
@@ -84,6 +87,28 @@ impl Restorer<'_> {
     /// The backup.
     pub fn backup(&self) -> &Backup {
         &self.stored.manifest.backup
+    }
+
+    /// Adds a volume that will be restored later to the meter's total, so that a group's time left is known from the start.
+    pub async fn announce(&mut self, volume: &str) -> Result<(), Error> {
+        let Some(number) = self
+            .backup()
+            .volumes
+            .iter()
+            .position(|it| it.name == volume)
+        else {
+            return Ok(());
+        };
+        let (grid, ids) = match self.chunks(number).await {
+            // Its restore reports the damage.
+            Err(Error::Unreadable { .. }) => return Ok(()),
+            ids => (self.stored.grid(number), ids?),
+        };
+        let chunks = chunks_from(ids, (grid, grid.zeroes()), Arc::default(), 0);
+        let bytes = blocking(move || chunks.map(|it| Ok(grid.length(it?.number))).sum()).await?;
+        self.meter.planned(bytes);
+        self.announced.insert(volume.to_owned(), bytes);
+        Ok(())
     }
 
     /// Restores a volume, flushes the target, and returns the damaged ranges that were accepted.
@@ -264,7 +289,7 @@ impl<'a, 'b, I: Image> Run<'a, 'b, I> {
         let (index, grid, zeroes) = (self.source.index.clone(), self.grid, self.zeroes);
         let chunks = self.chunks_from(self.request.from_offset / grid.chunk_bytes);
         let counted = blocking(move || {
-            let (mut bytes, mut is_complete) = (0, true);
+            let (mut bytes, mut is_complete) = (0_u64, true);
             for chunk in chunks {
                 let Chunk { number, id, .. } = chunk?;
                 bytes += grid.length(number);
@@ -274,7 +299,9 @@ impl<'a, 'b, I: Image> Run<'a, 'b, I> {
             Ok((bytes, is_complete))
         });
         let (bytes, is_complete) = counted.await?;
-        self.meter.planned(bytes);
+        let announced = self.source.announced.get(&self.request.volume);
+        self.meter
+            .planned(bytes.saturating_sub(announced.copied().unwrap_or(0)));
         Ok(is_complete)
     }
 
@@ -375,33 +402,43 @@ impl<'a, 'b, I: Image> Run<'a, 'b, I> {
         Ok(())
     }
 
-    /// The chunks that hold data, in the backup or in the target.
     fn chunks_from(&self, first: u64) -> Box<dyn Iterator<Item = Result<Chunk, Error>> + Send> {
-        let (zeroes, occupied) = (self.zeroes, self.occupied.clone());
-        let (ids, mut segments) = (
+        chunks_from(
             self.ids.clone(),
-            Vec::from_iter(self.grid.locate(first).0..self.grid.segments().end),
-        );
-        segments.retain(|it| {
-            let chunks = self.grid.chunks_in(*it);
-            let marks = occupied.get(chunks.start as usize..chunks.end as usize);
-            ids.positions.contains_key(it) || marks.is_some_and(|it| it.contains(&true))
-        });
-        let chunk = move |(number, id): (u64, Id)| {
-            let is_occupied = occupied.get(number as usize) == Some(&true);
-            (number >= first && (is_occupied || id != zeroes.id(number))).then_some(Chunk {
-                number,
-                id,
-                is_occupied,
-            })
-        };
-        Box::new(
-            segments
-                .into_iter()
-                .flat_map(move |it| ids.segment(it))
-                .filter_map(move |item| item.map(&chunk).transpose()),
+            (self.grid, self.zeroes),
+            self.occupied.clone(),
+            first,
         )
     }
+}
+
+/// The chunks that hold data, in the backup or in the target.
+fn chunks_from(
+    ids: Chunks,
+    (grid, zeroes): (Grid, Zeroes),
+    occupied: Arc<[bool]>,
+    first: u64,
+) -> Box<dyn Iterator<Item = Result<Chunk, Error>> + Send> {
+    let mut segments = Vec::from_iter(grid.locate(first).0..grid.segments().end);
+    segments.retain(|it| {
+        let chunks = grid.chunks_in(*it);
+        let marks = occupied.get(chunks.start as usize..chunks.end as usize);
+        ids.positions.contains_key(it) || marks.is_some_and(|it| it.contains(&true))
+    });
+    let chunk = move |(number, id): (u64, Id)| {
+        let is_occupied = occupied.get(number as usize) == Some(&true);
+        (number >= first && (is_occupied || id != zeroes.id(number))).then_some(Chunk {
+            number,
+            id,
+            is_occupied,
+        })
+    };
+    Box::new(
+        segments
+            .into_iter()
+            .flat_map(move |it| ids.segment(it))
+            .filter_map(move |item| item.map(&chunk).transpose()),
+    )
 }
 
 async fn occupied(

@@ -7,7 +7,7 @@ use isthmus_api::{Job, JobState, ObservedJob};
 use rustix::mount::{MountFlags, mount};
 use std::fs;
 use tests::cluster::{Cluster, Options};
-use tests::{Node, patience::wait_until};
+use tests::{Node, http, patience::wait_until};
 
 fn job_when(cluster: &Cluster, id: &str, what: &str, is_so: impl Fn(&Job) -> bool) -> Job {
     wait_until(&format!("job {id} {what}"), SOON, || {
@@ -68,7 +68,14 @@ fn a_backup_and_a_restore_outlive_their_workers_and_the_store() {
     );
 
     cluster.until_in_sync(SOON);
+    let faults = || store.server.as_ref().unwrap().faults();
+    faults().failed_downloads = Some((u64::MAX, "ExpiredToken", "/data/".to_owned()));
     cluster.done(&restore("copy", &["--limit", "6MiB/s", "--no-wait"]));
+    let first = job_when(&cluster, "2", "has a worker", |it| it.worker.is_some()).worker;
+    job_when(&cluster, "2", "moves to the other node", |it| {
+        it.worker.is_some() && it.worker != first
+    });
+    faults().failed_downloads = None;
     let worker = under_way(&cluster, "2");
     cluster.kill(worker);
     cluster.deactivate(worker);
@@ -136,6 +143,17 @@ fn wrong_input_expired_keys_and_damage_are_named_and_change_nothing() {
     assert_says(
         &findings(),
         "the last backup of demo to repository offsite failed",
+    );
+    wait_until(
+        "a volume without a backup has an age from 1970",
+        SOON,
+        || {
+            let page = http::text(cluster.addresses(Node::W1).api(), "/metrics").ok()?;
+            let line = page
+                .lines()
+                .find(|it| it.starts_with("isthmus_backup_age_seconds{"))?;
+            (line.rsplit(' ').next()?.parse::<f64>().ok()? > 1e9).then_some(())
+        },
     );
     faults().expire_after_writes = None;
     back_up(&cluster, &[DEMO]);

@@ -38,7 +38,7 @@ pub struct BackupRequest<I> {
     pub staged: Option<String>,
     /// The numbers of all volumes in the cluster, as inclusive ranges. Kept in the manifest.
     pub cluster_volumes: Vec<[u64; 2]>,
-    /// Whether to write only what version 0.3 knows: no receipt, no compact list of chunks, and no partial backup.
+    /// Whether to write only what version 0.3 can read: no compact list of chunks, and no partial backup.
     pub is_compatible: bool,
 }
 

@@ -98,3 +98,19 @@ async fn a_backup_reports_a_missing_pack_and_a_check_notices_its_return() {
     assert!(check(&repository, 0).await.is_ok() && site.is_tidy());
     assert_restores(&repository, &first, &disk.data).await;
 }
+
+#[tokio::test]
+async fn a_check_protects_the_backups_of_an_earlier_version_from_a_prune() {
+    let site = Site::folder();
+    let repository = site.create().await;
+    let request = BackupRequest {
+        is_compatible: true,
+        ..request(Disk::full(MIB, 1), 1, None)
+    };
+    repository.backup(request, &Meter::default()).await.unwrap();
+    fs::remove_file(site.files("isthmus/receipts").remove(0)).unwrap();
+    assert!(check(&repository, 0).await.is_ok());
+    fs::remove_file(site.files("snapshots").remove(0)).unwrap();
+    let report = prune(&repository).await.unwrap();
+    assert_eq!((report.deleted_packs, report.spared_backups), (0, 1));
+}

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use isthmus_repository::*;
 use isthmus_transfer::{Change, Changes, Image, VolumeError};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// A volume of this size, with one block of sevens at each of the offsets.
 #[derive(Clone)]
@@ -181,4 +182,28 @@ async fn a_narrowed_backup_answers_to_its_old_id_and_frees_the_other_volumes() {
         site.restic("--no-lock dump latest /.isthmus/kvdb"),
         b"saved"
     );
+}
+
+#[tokio::test]
+async fn a_restore_knows_its_whole_group_s_work_from_the_first_volume_on() {
+    let site = Site::folder();
+    let (repository, meter) = (site.create().await, Meter::default());
+    let request = group(&[1, 2].map(|it| Disk::full(MIB, it)), 1, None);
+    let backup = repository.backup(request, &Meter::default()).await.unwrap();
+    let mut restorer = repository.open_backup(&backup.id, &meter).await.unwrap();
+    restorer.announce("v1").await.unwrap();
+    for (volume, done) in [("v", MIB), ("v1", 2 * MIB)] {
+        let request = RestoreRequest {
+            volume: volume.into(),
+            ..restoring()
+        };
+        restorer
+            .restore(request, &mut Disk::empty(MIB))
+            .await
+            .unwrap();
+        assert_eq!(
+            [&meter.done_bytes, &meter.total_bytes].map(|it| it.load(Relaxed)),
+            [done, 2 * MIB]
+        );
+    }
 }

@@ -6,19 +6,28 @@ use isthmus_repository::*;
 use test_s3::Faults;
 
 #[tokio::test]
+async fn an_archived_pack_is_damage_and_is_stored_again() {
+    fail_one_pack("InvalidObjectState", "archive storage class").await;
+}
+
+#[tokio::test]
 async fn a_pack_that_the_store_cannot_read_is_damage_and_is_stored_again() {
+    fail_one_pack("ServiceUnavailable", "fails to read it").await;
+}
+
+async fn fail_one_pack(code: &'static str, cause: &str) {
     let site = Site::bucket();
     let repository = site.create().await;
     let mut disk = Disk::full(MIB, 1);
     let first = back_up(&repository, &mut disk, 1, None).await;
     let pack = site.packs()[0].file_name().unwrap().display().to_string();
     site.set_faults(Faults {
-        failed_downloads: Some((u64::MAX, "InvalidObjectState", pack)),
+        failed_downloads: Some((u64::MAX, code, pack)),
         ..Faults::default()
     });
     let report = check(&repository, 1000).await;
     assert!(
-        report.damage.len() == 1 && report.problems[0].contains("archive storage class"),
+        report.damage.len() == 1 && report.problems[0].contains(cause),
         "{report:?}"
     );
     assert_eq!(

@@ -71,6 +71,9 @@ async fn write(
     restorer: &mut Restorer<'_>,
 ) -> Result<String, Error> {
     let (own, (job, fence)) = (&attempt.own, attempt.job);
+    for part in intake.volumes.values().filter(|it| !it.is_done).skip(1) {
+        restorer.announce(&part.name_in_source).await?;
+    }
     let mut notes = Vec::new();
     // The damage of all volumes is reported at the end, so a damaged one is not recorded as done before that.
     let mut damaged = Vec::new();
