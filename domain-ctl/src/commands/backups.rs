@@ -26,6 +26,9 @@ const BACKUPS: Kind<Backup> = Kind {
     ],
     name: |it| &it.id,
     row: |it, now_ms| {
+        let unlisted = it.unlisted.unwrap_or_default();
+        let mut names = some_of(&Vec::from_iter(it.volumes.iter().map(|it| it.name.clone())));
+        names.extend(it.unlisted.map(|it| format!(" and {} more", it.count)));
         vec![
             format!("{:.8}", it.id),
             timestamp::to_the_second(it.time_ms),
@@ -33,11 +36,11 @@ const BACKUPS: Kind<Backup> = Kind {
             it.repository.clone(),
             it.cluster.clone(),
             it.set.clone().unwrap_or_else(|| "-".to_owned()),
-            some_of(&Vec::from_iter(it.volumes.iter().map(|it| it.name.clone()))) + flaw(it),
+            names + flaw(it),
             size::format(
                 it.volumes
                     .iter()
-                    .fold(0, |sum, it| it.bytes.saturating_add(sum)),
+                    .fold(unlisted.bytes, |sum, it| it.bytes.saturating_add(sum)),
             ),
             size::format(it.stored_bytes),
         ]

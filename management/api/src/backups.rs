@@ -35,6 +35,9 @@ pub struct Backup {
     pub snapshot: String,
     /// Its volumes.
     pub volumes: Vec<Arc<BackupVolume>>,
+    /// Its further volumes, which a brief list does not name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlisted: Option<UnlistedVolumes>,
     /// The volumes of its group that could not be read. If there are any, the backup is partial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
@@ -83,6 +86,16 @@ pub struct BackupVolume {
     pub restored_from: Option<String>,
 }
 
+/// The sum of some volumes in a backup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct UnlistedVolumes {
+    /// Their number.
+    pub count: u64,
+    /// Their size in bytes.
+    pub bytes: u64,
+}
+
 /// A schedule in a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -119,7 +132,7 @@ pub struct BackupsQuery {
     /// Only those that have a volume of this name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<String>,
-    /// Give only the names and sizes of the volumes.
+    /// List only each backup's first five volumes, and sum the others up in `unlisted`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub brief: bool,
 }

@@ -6,9 +6,8 @@ use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::backups::choice;
-use isthmus_api::{Backup, BackupVolume, endpoints};
+use isthmus_api::{Backup, UnlistedVolumes, endpoints};
 use isthmus_catalog::{Answer, RepositoryCommand, RepositoryTask};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Handler for endpoints::list_backups {
@@ -20,7 +19,7 @@ impl Handler for endpoints::list_backups {
             list.items.retain(|it| it.volume(name).is_some());
         }
         if self.query.brief {
-            abridge(&mut list.items);
+            list.items.iter_mut().for_each(abridge);
         }
         Ok(list)
     }
@@ -60,20 +59,13 @@ async fn find(api: &Api, id: &str, repository: Option<&str>) -> Result<Backup, H
     }
 }
 
-/// Equal volumes stay shared.
-fn abridge(backups: &mut [Backup]) {
-    let mut known = BTreeMap::new();
-    for volume in backups.iter_mut().flat_map(|it| &mut it.volumes) {
-        // The original is kept, so that its address is not used again.
-        let (_, brief) = known.entry(Arc::as_ptr(volume)).or_insert_with(|| {
-            let brief = BackupVolume {
-                name: volume.name.clone(),
-                bytes: volume.bytes,
-                block_bytes: volume.block_bytes,
-                ..BackupVolume::default()
-            };
-            (Arc::clone(volume), Arc::new(brief))
+fn abridge(backup: &mut Backup) {
+    const LISTED_MAX: usize = 5;
+    if backup.volumes.len() > LISTED_MAX {
+        let rest = backup.volumes.split_off(LISTED_MAX);
+        backup.unlisted = Some(UnlistedVolumes {
+            count: rest.len() as u64,
+            bytes: rest.iter().fold(0, |sum, it| it.bytes.saturating_add(sum)),
         });
-        *volume = Arc::clone(brief);
     }
 }

@@ -209,3 +209,25 @@ fn secrets_are_on_no_disk_in_the_clear_and_their_key_is_only_on_data_nodes() {
     );
     assert_eq!(backups(&cluster).len(), 1);
 }
+
+#[test]
+fn the_table_of_backups_sums_up_a_large_group() {
+    let names = [DEMO, "v1", "v2", "v3", "v4", "v5", "v6"];
+    let options = names[1..]
+        .iter()
+        .fold(Options::with_volume(MIB as u64), |it, name| {
+            it.and_volume(name, MIB as u64, &[])
+        });
+    let (cluster, store) = (Cluster::start(&options), Store::start());
+    store.add_to(&cluster);
+    back_up(&cluster, &names);
+    let table = cluster.done(&["get", "backups"]);
+    assert_says(&table, "demo, v1, v2, v3, v4 and 2 more");
+    assert_says(&table, " 7 MiB");
+    let brief = http::text(cluster.addresses(Node::A1).api(), "/v1/backups?brief=true").unwrap();
+    assert!(
+        brief.contains(r#""v4""#) && !brief.contains(r#""v5""#),
+        "{brief}"
+    );
+    assert_eq!(backups(&cluster)[0].volumes.len(), names.len());
+}

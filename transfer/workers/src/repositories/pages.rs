@@ -108,6 +108,7 @@ fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: b
         files: backup.files,
         snapshot: backup.snapshot_name,
         volumes: Vec::new(),
+        unlisted: None,
         left_out: backup.left_out.into_keys().collect(),
         damaged: backup.is_damaged,
         former_ids: backup.former_ids,
