@@ -6,6 +6,7 @@ use s3s::{S3, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use s3s_fs::FileSystem;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::RwLock;
 
 /// How the server misbehaves.
@@ -35,6 +36,8 @@ pub struct Faults {
     pub no_deletions: bool,
     /// Refuses uploads without a checksum, as Amazon does under Object Lock.
     pub needs_checksum: bool,
+    /// Delays each request.
+    pub latency: Duration,
 }
 
 pub(crate) struct Service {
@@ -56,15 +59,24 @@ impl Service {
     }
 
     async fn read<T>(&self, call: impl Future<Output = Answer<T>>) -> Answer<T> {
+        self.delay().await;
         let _turn = self.turn.read().await;
         self.admit(false)?;
         call.await
     }
 
     async fn write<T>(&self, call: impl Future<Output = Answer<T>>) -> Answer<T> {
+        self.delay().await;
         let _turn = self.turn.write().await;
         self.admit(true)?;
         call.await
+    }
+
+    async fn delay(&self) {
+        let latency = self.faults.lock().latency;
+        if !latency.is_zero() {
+            tokio::time::sleep(latency).await;
+        }
     }
 
     fn note_settings<T>(&self, request: &S3Request<T>) {
