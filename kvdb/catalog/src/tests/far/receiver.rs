@@ -97,7 +97,7 @@ fn a_lost_point_is_not_announced_replaces_no_other_and_is_fetched_again() {
 }
 
 #[test]
-fn after_an_accepted_loss_only_a_new_inspection_lets_the_receiver_take_the_role() {
+fn after_an_accepted_loss_the_receiver_wants_the_last_point_again_before_the_role() {
     let mut cluster = Cluster::receiver();
     let flaws = [(cluster.id("p-3"), None)].into();
     cluster.done(cluster.shrink(1, &[2]));
@@ -119,7 +119,8 @@ fn after_an_accepted_loss_only_a_new_inspection_lets_the_receiver_take_the_role(
     assert_eq!(cluster.catalog.wanted_point(cluster.p()), Some(point(3)));
     cluster.inspect("p-3", None);
     cluster.done(handed_over);
-    assert!(cluster.p().serves());
+    assert!(!cluster.p().serves());
+    assert_eq!(cluster.catalog.wanted_point(cluster.p()), Some(point(3)));
 }
 
 #[test]
