@@ -157,7 +157,7 @@ impl Bench {
             0,
             None,
             Faults {
-                latency: LATENCY,
+                latency: Some(|| tokio::time::sleep(LATENCY)),
                 ..Faults::default()
             },
         )?;

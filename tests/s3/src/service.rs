@@ -6,8 +6,8 @@ use s3s::{S3, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use s3s_fs::FileSystem;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::RwLock;
+use tokio::time::Sleep;
 
 /// How the server misbehaves.
 #[derive(Clone, Debug, Default)]
@@ -36,8 +36,8 @@ pub struct Faults {
     pub no_deletions: bool,
     /// Refuses uploads without a checksum, as Amazon does under Object Lock.
     pub needs_checksum: bool,
-    /// Delays each request.
-    pub latency: Duration,
+    /// Each request waits for this. Only for benchmarks: tests do not sleep.
+    pub latency: Option<fn() -> Sleep>,
 }
 
 pub(crate) struct Service {
@@ -74,8 +74,8 @@ impl Service {
 
     async fn delay(&self) {
         let latency = self.faults.lock().latency;
-        if !latency.is_zero() {
-            tokio::time::sleep(latency).await;
+        if let Some(pause) = latency {
+            pause().await;
         }
     }
 
