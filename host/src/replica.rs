@@ -204,7 +204,7 @@ impl<R> Replica<R> {
             self.resync.next_look_at_survey(),
             self.health.next_look(),
             self.resync.next_answer(),
-            self.mending.next_look(),
+            self.next_look_at_mending(),
             self.next_look_at_comparison(),
             self.next_look_at_images(),
         ]

@@ -191,6 +191,27 @@ fn a_bad_block_of_an_idle_volume_is_repaired_and_is_no_difference() {
 }
 
 #[test]
+fn a_bad_block_is_repaired_although_the_primary_that_was_asked_for_it_has_stepped_down() {
+    // The second node hears of that while it still asks, or after it has given up.
+    for unaware_for in [Duration::ZERO, 5 * SECOND] {
+        let mut world = idle(7);
+        world.attach(0, 1);
+        world.write(0, 1, 255, 1, 7).unwrap();
+        world.deaf = Some(1);
+        world.detach(0, 1);
+        world.run_until("it is idle", |world| world.primary(1).is_none());
+        world.disk(1).flip_bit(DATA, 5 * BLOCK_BYTES, 3);
+        pass(&mut world, 1);
+        world.run_for(unaware_for);
+        assert_eq!(world.status(1, 1).bad_blocks, 1);
+        world.hear();
+        world.run_for(2 * SECOND);
+        let status = world.status(1, 1);
+        assert_eq!((status.repaired_blocks, status.bad_blocks), (1, 0));
+    }
+}
+
+#[test]
 fn under_writes_only_the_true_difference_is_found() {
     let mut world = idle(8);
     world.attach(0, 1);

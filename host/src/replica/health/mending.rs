@@ -6,13 +6,13 @@
 //! was committed here when it was asked) to now has the same content; and if the answer is ahead of this replica, the records between come
 //! in order and end where the answer is. So `as_of >= needed` is all that is to be checked.
 //!
-//! Reads that met a bad block wait, and read again.
+//! Reads that met a bad block wait, and read again. If no member can be asked any more, the `comparison` repairs the blocks: it needs no primary.
 
 use crate::event::Event;
 use crate::replica::resync::Asker;
 use crate::replica::store_work::StoreWork;
 use crate::replica::{Context, Replica};
-use crate::wire::{BLOCKS_MENDED_MAX, Copying, Malformed, Payload};
+use crate::wire::{BLOCKS_MENDED_MAX, Copying, Malformed, PIECE_BLOCKS, Payload};
 use bytes::{Bytes, BytesMut};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Epoch, NodeId, Seq, Time};
 use isthmus_mutation::Mutation;
@@ -49,6 +49,8 @@ pub(in crate::replica) struct Mending {
     waiting: VecDeque<(BlockRange, u64)>,
     readers: Vec<(Reader, BTreeSet<u64>)>,
     next_retry: Time,
+    /// A member was asked since the bad blocks were last passed to the comparison.
+    has_asked: bool,
 }
 
 /// A question about some blocks of a range.
@@ -158,7 +160,7 @@ impl Mending {
                 .any(|question| holds(&question.range, question.blocks))
     }
 
-    pub fn next_look(&self) -> Option<Time> {
+    fn next_look(&self) -> Option<Time> {
         let asked = self
             .questions
             .values()
@@ -211,6 +213,20 @@ impl Mending {
 }
 
 impl<R> Replica<R> {
+    pub(in crate::replica) fn next_look_at_mending(&self) -> Option<Time> {
+        match self.has_lost_sources() {
+            true => Some(Time::default()),
+            false => self.mending.next_look(),
+        }
+    }
+
+    /// Whether a repair has begun, and no member can be asked now. An idle volume may never get a primary again.
+    fn has_lost_sources(&self) -> bool {
+        self.mending.has_asked
+            && !self.mending.bad.is_empty()
+            && self.engine.mending_sources().is_empty()
+    }
+
     /// Whether the block is known to be bad on every member of the set.
     pub(in crate::replica) fn is_bad_everywhere(&self, block: u64) -> bool {
         let mut members = self.engine.configuration().in_sync.iter();
@@ -283,6 +299,7 @@ impl<R> Replica<R> {
             self.mending_ended(range, blocks);
             return;
         };
+        self.mending.has_asked = true;
         let id = self.question_number(context);
         let needed = self.engine.log().committed();
         let ask = Copying::Mend {
@@ -313,6 +330,12 @@ impl<R> Replica<R> {
 
     /// Questions without an answer are asked again, and what could not be mended is tried again now and then.
     pub(in crate::replica) fn remind_mending(&mut self, context: &mut Context<'_, R>) {
+        if self.has_lost_sources() {
+            self.mending.has_asked = false;
+            for block in self.mending.bad.clone() {
+                self.on_hint(block - block % PIECE_BLOCKS);
+            }
+        }
         let now = context.now;
         let overdue: Vec<u64> = self
             .mending

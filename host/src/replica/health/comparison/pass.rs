@@ -310,7 +310,7 @@ impl<R> Replica<R> {
         });
     }
 
-    /// Another member has found or ended a difference in the piece that begins at this block.
+    /// Another member has found or ended a difference in the piece that begins at this block, or the piece has a bad block here.
     pub(in crate::replica) fn on_hint(&mut self, start: u64) {
         let hints = &mut self.comparison.hints;
         if start < self.maps.blocks()
