@@ -155,7 +155,12 @@ impl Cluster {
             self.lead(DEMO);
         }
         let (snapshot, _) = self.catalog.snapshots.cutting(DEMO).unwrap();
-        self.done(word(&self.catalog, Word::Cut, snapshot, DEMO));
+        let mut command = word(&self.catalog, Word::Cut, snapshot, DEMO);
+        if let Command::Snapshot(crate::SnapshotCommand::NoteCut { epoch, cut, .. }) = &mut command
+        {
+            cut.position.epoch = *epoch;
+        }
+        self.done(command);
     }
 
     fn receive_point(&mut self, number: u64, keep_remote: u16) {
@@ -355,4 +360,30 @@ fn a_flatten_job_ends_when_the_last_point_of_its_deleted_clone_is_released() {
     cluster.cut_demo();
     assert!(!cluster.catalog.volumes.contains_key(&volume));
     assert!(!cluster.catalog.is_flattening(volume));
+}
+
+#[test]
+fn a_copy_that_went_back_is_known_at_the_third_level_whatever_the_clocks_say() {
+    let set_back = |it: &Cluster| {
+        it.catalog
+            .copy_set_back(it.catalog.protection("p").unwrap())
+    };
+    let with_slow_clock: fn(&mut Cluster) = |cluster| {
+        cluster.give_up_first_site();
+        cluster
+            .catalog
+            .volumes
+            .edit(DEMO, |it| it.loss.as_mut().unwrap().at_ms = 0);
+    };
+    let with_kvdb: fn(&mut Cluster) = |cluster| {
+        cluster.restore_kvdb(&cluster.catalog.clone());
+    };
+    for go_back in [with_slow_clock, with_kvdb] {
+        let mut cluster = Cluster::paired(PeerChange::default());
+        cluster.receive_point(1, 1);
+        cluster.done(cluster.shrink(1, &[2]));
+        assert_eq!(set_back(&cluster), None);
+        go_back(&mut cluster);
+        assert_eq!(set_back(&cluster), Some(DEMO));
+    }
 }

@@ -14,6 +14,8 @@ use isthmus_catalog::{
     PeerCommand, PlannedVolume, PointId, ProtectionCommand, ProtectionPlan, ProtectionState,
     Request, RequestId, Role, Standing, Subjects, VolumeCommand, starts_counted,
 };
+use isthmus_control::controller::{Controller, View};
+use isthmus_control::far::Points;
 use isthmus_engine::{DomainId, Incarnation, NodeId, VolumeId};
 use std::sync::Arc;
 
@@ -360,5 +362,28 @@ fn a_reverse_promises_no_snapshot_of_a_volume_that_the_peer_may_lack() {
             .warnings
             .iter()
             .any(|it| it.contains("gets no snapshot") && it.ends_with("db."))
+    );
+}
+
+#[test]
+fn a_source_whose_volumes_are_all_left_out_says_that_it_cuts_no_points() {
+    let mut cluster = Cluster::serving();
+    cluster.protect();
+    cluster.apply(Command::Volume(VolumeCommand::Delete {
+        volume: DB,
+        idle: None,
+    }));
+    let findings = Points::default().look(&View {
+        catalog: &cluster.catalog,
+        voters: &[NODE].into(),
+        roster: None,
+        reports: &Default::default(),
+        now: Default::default(),
+        now_ms: NOW_MS,
+    });
+    let said = format!("{:?}", findings.commands);
+    assert!(
+        said.contains("no points are cut, because all volumes are left out: db does not exist"),
+        "{said}"
     );
 }

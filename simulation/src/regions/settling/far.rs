@@ -152,7 +152,9 @@ impl World {
                         (record.standing.role, pair[1 - end].standing.role),
                         (Role::Receiver, Role::HandedOver { .. })
                     )
-                    && catalog.volumes.values().any(|it| it.loss.is_some())
+                    && (catalog.volumes.values().any(|it| it.loss.is_some())
+                        || catalog.lineage.number() > 0
+                        || self.ends[end].cluster.scenario().has_rollbacks())
                     && record
                         .problem
                         .as_ref()

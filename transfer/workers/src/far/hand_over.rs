@@ -1,4 +1,4 @@
-//! Below level 4, the catalog would take the source's role with volumes that an accepted loss has set back. It must decide as version 0.3
+//! Below level 4, the catalog would take the source's role with volumes that a loss or a rollback has set back. It must decide as version 0.3
 //! does, so it does not hear of such a hand-over.
 
 use isthmus_catalog::{Announcement, Catalog, Level, Role};
@@ -21,7 +21,7 @@ pub fn postpone(catalog: &Catalog, peer: u64, said: &mut Announcement) -> Vec<(S
         {
             state.clone_from(heard);
             let why = format!(
-                "the relocation waits, because a loss was accepted for volume {} after its last point arrived: finish the receiver's upgrade, or fail over at the old source",
+                "the relocation waits, because volume {} may have gone back in time after its last point arrived: finish the receiver's upgrade, or fail over at the old source",
                 catalog.volumes[&id].name
             );
             postponed.push((name.clone(), why));

@@ -6,7 +6,7 @@
 use crate::answer::{Answer, Refusal};
 use crate::apply::Outcome;
 use crate::level::Level;
-use crate::record::{Catalog, Flaw, LossCause, PointRecord, ProtectionRecord};
+use crate::record::{Catalog, Flaw, PointRecord, ProtectionRecord};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
@@ -71,19 +71,21 @@ impl Catalog {
         })
     }
 
-    /// A copy whose loss was accepted after the newest point had arrived. Below level 4, nothing else records that.
+    /// A copy that may have gone back in time since the newest point arrived. Below level 4, only its mark shows that.
     #[must_use]
     pub fn copy_set_back(&self, record: &ProtectionRecord) -> Option<VolumeId> {
-        let newest = self.points(record).next_back()?;
-        let received_ms = newest
-            .received_ms
-            .filter(|_| record.standing.role.has_copies())?;
+        let newest = self
+            .points(record)
+            .next_back()
+            .filter(|it| it.received_ms.is_some() && record.standing.role.has_copies())?;
+        let members = &self.snapshots.get(&newest.snapshot)?.members;
         self.volumes_of_point(record, newest)
             .into_iter()
             .find(|id| {
-                let loss = self.volumes.get(id).and_then(|it| it.loss.as_ref());
-                loss.is_some_and(|it| {
-                    matches!(it.cause, LossCause::Accepted { .. }) && it.at_ms >= received_ms
+                let cut = members.get(id).and_then(|it| it.cut);
+                cut.is_some_and(|cut| {
+                    self.mark(*id)
+                        .is_none_or(|it| it.unbroken_since > cut.position.epoch)
                 })
             })
     }

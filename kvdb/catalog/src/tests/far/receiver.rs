@@ -332,3 +332,17 @@ fn a_restore_of_kvdb_brings_an_erased_copy_back_as_an_ordinary_volume() {
             .all(|it| it.holds.is_empty())
     );
 }
+
+#[test]
+fn a_snapshot_of_a_superseded_source_has_the_time_at_which_its_writes_ended() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(fail_over(None));
+    cluster.done(heard(1, |it| {
+        it.standing.direction = Direction(vec![1, 2, 3])
+    }));
+    assert_eq!(cluster.p().standing.role, Role::Superseded);
+    let ended_ms = cluster.requests;
+    cluster.requests += 1000;
+    let snapshot = cluster.snapshot("late", &[DEMO]);
+    assert_eq!(cluster.catalog.snapshots[&snapshot].created_ms, ended_ms);
+}
