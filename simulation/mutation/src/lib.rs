@@ -334,13 +334,15 @@ pub enum Mutation {
     IgnoreLostKey,
     /// A job fails when its keys expire, although the cluster has new ones.
     KeepOldKeys,
+    /// After a rollback, a job takes the backup of an earlier job with its number and date for its own.
+    ReuseBackupToken,
     /// A backup waits for a base that an accepted loss has taken.
     WaitForLostBase,
 }
 
 impl Mutation {
     /// The mistakes that need the workers, which run only in `simulation regions`.
-    pub const REGIONS: [Mutation; 41] = [
+    pub const REGIONS: [Mutation; 42] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -381,6 +383,7 @@ impl Mutation {
         Mutation::TrustIndexAlone,
         Mutation::IgnoreLostKey,
         Mutation::KeepOldKeys,
+        Mutation::ReuseBackupToken,
         Mutation::WaitForLostBase,
     ];
 

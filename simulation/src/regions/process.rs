@@ -103,10 +103,14 @@ impl World {
 
     /// Whether no running node of a cluster has the key to its peer's token.
     pub fn lacks_peer_key(&self, end: usize) -> bool {
-        self.catalog(end).far.peers.values().any(|peer| {
-            let mut processes = self.processes.iter().filter(|(place, _)| place.0 == end);
-            processes.all(|(_, it)| it.node.machine.key(peer.pairing.token.key).is_none())
-        })
+        let mut peers = self.catalog(end).far.peers.values();
+        peers.any(|it| self.lacks_key(end, it.pairing.token.key))
+    }
+
+    /// Whether no running node of a cluster has the secret key with this id.
+    pub fn lacks_key(&self, end: usize, id: u64) -> bool {
+        let mut processes = self.processes.iter().filter(|(place, _)| place.0 == end);
+        processes.all(|(_, it)| it.node.machine.key(id).is_none())
     }
 
     /// A point's readers last while any node of their cluster runs.

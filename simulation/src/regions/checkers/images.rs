@@ -6,7 +6,7 @@ use super::Rule;
 use crate::regions::content::{self, Content, GARBAGE};
 use crate::regions::world::{Handle, World};
 use isthmus_catalog::Catalog;
-use isthmus_engine::{SnapshotId, VolumeId};
+use isthmus_engine::{Position, SnapshotId, VolumeId};
 use isthmus_runtime::{sleep, timeout};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use std::time::Duration;
 const READ_WITHIN: Duration = Duration::from_secs(2);
 const ROUNDS_MAX: usize = 20;
 
-/// One volume's part of a snapshot. A forced generation may give ids out again, but not at the same time.
+/// One volume's part of a snapshot. A forced generation or a rollback may give ids out again, but with another time or cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Image {
     pub end: usize,
@@ -22,6 +22,7 @@ pub struct Image {
     pub volume: VolumeId,
     snapshot: SnapshotId,
     created_ms: u64,
+    cut: Option<Position>,
 }
 
 /// Those that were read before they were deleted.
@@ -36,12 +37,13 @@ impl World {
         );
         let images = record.into_iter().flat_map(|record| {
             let created_ms = record.created_ms;
-            (record.members.keys()).map(move |&volume| Image {
+            (record.members.iter()).map(move |(&volume, member)| Image {
                 end,
                 installation,
                 volume,
                 snapshot,
                 created_ms,
+                cut: member.cut.map(|it| it.position),
             })
         });
         images.collect()
@@ -92,6 +94,7 @@ pub fn locate(world: &mut World, image: Image) -> Option<(std::sync::Arc<Catalog
     let record = catalog.snapshots.get(&image.snapshot)?;
     let is_same = world.ends[image.end].installation == image.installation
         && record.created_ms == image.created_ms;
-    let bytes = record.members.get(&image.volume)?.cut?.bytes;
-    (is_same && !record.is_deleted).then(|| (catalog.clone(), bytes))
+    let cut = record.members.get(&image.volume)?.cut?;
+    (is_same && image.cut == Some(cut.position) && !record.is_deleted)
+        .then(|| (catalog.clone(), cut.bytes))
 }

@@ -4,7 +4,7 @@ use crate::regions::checkers::{Rule, backups};
 use crate::regions::operator::backups::REPOSITORY;
 use crate::regions::operator::{Operator, VOLUMES, insist};
 use crate::regions::plan::Folder;
-use crate::regions::world::ENDS;
+use crate::regions::world::{ENDS, World};
 use isthmus_advice::backups::view;
 use isthmus_catalog::{Catalog, JobId, JobOutcome, RepositoryTask};
 use std::collections::BTreeSet;
@@ -38,10 +38,34 @@ pub async fn settle(east: &Operator, west: &Operator) {
     }
 }
 
+impl World {
+    /// Whether all data nodes went back to before they had the key to the repository's secrets, and `status` asks to enter those again.
+    fn asks_for_secrets(&self, end: usize) -> bool {
+        let cluster = &self.ends[end].cluster;
+        let is_lost = self
+            .catalog(end)
+            .repositories
+            .get(REPOSITORY)
+            .is_some_and(|it| self.lacks_key(end, it.settings.secrets.key));
+        is_lost
+            && cluster.scenario().has_rollbacks()
+            && self.able_nodes(end).first().is_some_and(|node| {
+                view::findings(&cluster.facts(*node))
+                    .iter()
+                    .any(|it| it.text == view::lost_key(REPOSITORY).0)
+            })
+    }
+}
+
 impl Operator {
-    /// A rollback or a restore of kvdb may have brought expired keys back.
+    /// A rollback or a restore of kvdb may have brought expired keys back, or lost the secrets.
     pub(super) async fn renew_keys(&self) {
-        if self.world.with(|it| it.bucket.state().oldest_key > 1).await {
+        let end = self.end;
+        if self
+            .world
+            .with(move |it| it.bucket.state().oldest_key > 1 || it.asks_for_secrets(end))
+            .await
+        {
             insist(|| self.enter_keys()).await;
         }
     }

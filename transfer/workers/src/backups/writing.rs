@@ -10,9 +10,11 @@ use isthmus_advice::{descriptions, kvdb_recovery};
 use isthmus_api::size;
 use isthmus_catalog::{BackupTask, Catalog, Level, TaskFindings, TaskResult};
 use isthmus_control::schedules::Calendar;
+use isthmus_mutation::Mutation;
 use isthmus_repository::{BackupRequest, BackupVolume, Error, Parent, Set};
 use isthmus_runtime::now_ms;
 use isthmus_transfer::{SnapshotIdentity, VolumeDescription};
+use ring::digest::{SHA256, digest};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -134,8 +136,12 @@ fn request(
         token: match &task.files {
             // A client that repeats its request gets the same backup, although the staged files are gone.
             Some(files) => serde_json::json!([files.id, files.set, snapshot_id]).to_string(),
-            // A cluster whose machines were all rolled back uses its job numbers again.
-            None => format!("{}-{}-{time_ms}", writer.token, attempt.job.0),
+            None => format!(
+                "{}-{}-{time_ms}{}",
+                writer.token,
+                attempt.job.0,
+                token_suffix(attempt, task)?
+            ),
         },
         time_ms,
         begun_ms: attempt.record.begun_ms,
@@ -160,6 +166,24 @@ fn request(
         schedules: serde_json::to_value(schedules.unwrap_or_default()).ok()?,
         files: Vec::from_iter(saved.map(|it| (KVDB_FILE.to_owned(), it.into()))),
     })
+}
+
+/// A cluster whose machines were all rolled back uses its job numbers again, and may cut a snapshot again with the same date and other
+/// data. Such a job must not take the earlier backup for its own.
+fn token_suffix(attempt: &Attempt, task: &BackupTask) -> Option<String> {
+    if Mutation::ReuseBackupToken.is_on() {
+        return Some(String::new());
+    }
+    let snapshot = task
+        .snapshot
+        .and_then(|it| attempt.catalog.snapshots.get(&it));
+    let cuts = task
+        .volumes
+        .iter()
+        .filter_map(|it| Some(snapshot?.members.get(it)?.cut?.position));
+    let named = serde_json::to_vec(&(attempt.record.begun_ms, Vec::from_iter(cuts))).ok()?;
+    let hash = u64::from_le_bytes(*digest(&SHA256, &named).as_ref().first_chunk()?);
+    Some(format!("-{hash:016x}"))
 }
 
 fn volume_ranges(catalog: &Catalog) -> Vec<[u64; 2]> {
