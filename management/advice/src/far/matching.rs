@@ -37,7 +37,13 @@ pub(super) fn destination(
     if namesake.is_some_and(|it| !record.members.contains_key(&it))
         || Mutation::MatchCopiesByName.is_on()
     {
-        return namesake.filter(|it| fits(*it, false));
+        // A deleted protection may have left the copy of another volume under this name.
+        let is_another = |id| {
+            let both = catalog.volumes[&id].identity.zip(details);
+            both.is_some_and(|(ours, theirs)| ours != theirs.identity)
+                && !Mutation::MatchCopiesByName.is_on()
+        };
+        return namesake.filter(|it| fits(*it, false) && !is_another(*it));
     }
     // The source may have undeleted a volume whose copy was set aside.
     let set_aside = record
