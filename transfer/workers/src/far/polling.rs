@@ -42,8 +42,16 @@ pub async fn run(own: Arc<Node>, cluster: Arc<dyn Observer>, name: String) {
 impl Poller {
     async fn listen(&self, cluster: &dyn Observer) {
         let (mut known, mut failing_since_ms, mut surveyed_at) = (None, None, None::<Instant>);
+        let mut is_reported = false;
         loop {
-            let Some((catalog, pairing)) = self.turn() else {
+            // A node that keeps restarting would take the turn back before anyone has recorded the outage.
+            let is_timing_outage = failing_since_ms.is_some()
+                && !is_reported
+                && turn::data_nodes(&self.own).contains(&self.own.id);
+            let Some((catalog, pairing)) = self
+                .pairing()
+                .filter(|_| is_timing_outage || turn::is_own(&self.own))
+            else {
                 failing_since_ms = None;
                 sleep(RETRY_PAUSE).await;
                 continue;
@@ -62,7 +70,8 @@ impl Poller {
                 Ok(tag) => (known, failing_since_ms) = (Some(tag), None),
                 Err(why) => {
                     let since_ms = *failing_since_ms.get_or_insert(asked_ms);
-                    if now_ms().abs_diff(since_ms) >= UNREACHABLE_AFTER_MS {
+                    is_reported = now_ms().abs_diff(since_ms) >= UNREACHABLE_AFTER_MS;
+                    if is_reported {
                         // It is refused only if the peer was removed.
                         let _ = self
                             .commit(FarCommand::Peer(
@@ -110,7 +119,7 @@ impl Poller {
     async fn begin_transfers(&self) {
         loop {
             let mut pause = RETRY_PAUSE;
-            if let Some((catalog, pairing)) = self.turn() {
+            if let Some((catalog, pairing)) = self.pairing().filter(|_| turn::is_own(&self.own)) {
                 let shared = catalog.far.shared_with(pairing.cluster_id);
                 let due = shared.filter_map(|(name, it)| {
                     Some((name, transfer::due_point(&catalog, it, now_ms())?))
@@ -177,16 +186,9 @@ impl Poller {
         None
     }
 
-    /// The catalog and the pairing, if it is this node's turn to ask.
-    fn turn(&self) -> Option<(Arc<Catalog>, Pairing)> {
+    fn pairing(&self) -> Option<(Arc<Catalog>, Pairing)> {
         let catalog = self.own.kvdb.catalog();
-        let pairing = catalog
-            .far
-            .peers
-            .get(&self.name)
-            .filter(|_| turn::is_own(&self.own))?
-            .pairing
-            .clone();
+        let pairing = catalog.far.peers.get(&self.name)?.pairing.clone();
         Some((catalog, pairing))
     }
 
