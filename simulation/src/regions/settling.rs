@@ -9,7 +9,10 @@ use super::checkers::{Rule, Sight};
 use super::operator::backups::SCHEDULE;
 use super::operator::{Operator, insist, until};
 use super::world::{ENDS, Handle, World};
-use isthmus_catalog::{Catalog, Command, DomainState, JobId, JobKind, JobRecord, ScheduleCommand};
+use isthmus_catalog::{
+    Catalog, Command, DomainState, JobCommand, JobId, JobKind, JobOutcome, JobRecord,
+    ScheduleCommand,
+};
 use isthmus_engine::VolumeId;
 use isthmus_runtime::sleep;
 use std::time::Duration;
@@ -25,21 +28,24 @@ pub async fn run(world: &Handle) {
     world
         .with(|it| it.note("operator", || "faults end".to_owned()))
         .await;
-    let is_healed = until(world, HEALED_WITHIN, |it| {
-        (0..2).all(|end| it.describe_unhealed(end, |_| false).is_none())
-    });
-    let unhealed = |it: &mut World| {
-        (0..2).find_map(|end| it.describe_unhealed(end, |id| it.has_lost_blocks(end, id)))
-    };
-    if !is_healed.await
-        && let Some(what) = world.with(unhealed).await
-    {
-        return world.violate(Rule::Cluster, what).await;
-    }
     let [east, west] = [0, 1].map(|end| Operator {
         world: world.clone(),
         end,
     });
+    let heals = || {
+        until(world, HEALED_WITHIN, |it| {
+            (0..2).all(|end| it.describe_unhealed(end, |_| false).is_none())
+        })
+    };
+    let is_healed = heals().await
+        || (tokio::join!(east.flatten_again(), west.flatten_again()) != (false, false)
+            && heals().await);
+    let unhealed = |it: &mut World| {
+        (0..2).find_map(|end| it.describe_unhealed(end, |id| it.has_lost_blocks(end, id)))
+    };
+    if !is_healed && let Some(what) = world.with(unhealed).await {
+        return world.violate(Rule::Cluster, what).await;
+    }
     east.renew_pairing().await;
     tokio::join!(east.renew_keys(), west.renew_keys());
     let has_ended = tokio::join!(east.end_jobs(), west.end_jobs());
@@ -114,6 +120,25 @@ impl World {
 }
 
 impl Operator {
+    /// A clone may need a flatten job to get in sync, and the leader begins none for an hour after the operator has cancelled one. Returns
+    /// whether there is such a clone.
+    async fn flatten_again(&self) -> bool {
+        let catalog = self.world.catalog(self.end).await;
+        let cancelled = Vec::from_iter(catalog.volumes.clones().filter(|id| {
+            let end = catalog
+                .jobs
+                .flatten_of(*id)
+                .and_then(|it| it.1.end.as_ref());
+            let volume = &catalog.volumes[id];
+            volume.in_sync.len() < volume.replicas.len()
+                && end.is_some_and(|it| it.outcome == JobOutcome::Cancelled)
+        }));
+        for &volume in &cancelled {
+            insist(|| self.commit(Command::Job(JobCommand::Flatten { volume }))).await;
+        }
+        !cancelled.is_empty()
+    }
+
     /// Returns whether the workers' jobs have ended.
     async fn end_jobs(&self) -> bool {
         let catalog = self.world.catalog(self.end).await;
