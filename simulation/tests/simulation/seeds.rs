@@ -286,6 +286,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
         ("a lost blank entry", 22_000_003_426, Style::Swarm),
         ("ballast after a restart", 22_000_004_413, Style::Snapshots),
         ("queued backups", 22_000_006_491, Style::Swarm),
+        (
+            "a clone whose only origin was rolled back",
+            1_808_843_737_661,
+            Style::Swarm,
+        ),
         ("a delay after the faults", 22_000_009_454, Style::Streams),
         (
             "an attached volume without replicas",

@@ -67,10 +67,12 @@ impl Simulation {
         });
         // After a forced generation the origin's set says nothing. The clone is lost if no node has both it and the image.
         let has_both = |node: &NodeId| {
+            // A disk that went back may have no replica of the origin at all.
+            let is_down = self.nodes.by_id(*node).is_none_or(|it| it.host.is_none());
             self.status_at(*node, volume).is_none_or(|it| it.whole)
                 && self
                     .status_at(*node, origin.volume)
-                    .is_none_or(|it| has_whole(&it, image))
+                    .map_or(is_down, |it| has_whole(&it, image))
         };
         let is_nowhere = record.is_some_and(|it| it.is_set_void && it.deletion.is_some())
             && !catalog.volumes[&volume].replicas.iter().any(has_both);
