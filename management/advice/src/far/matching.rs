@@ -1,7 +1,7 @@
 //! Which of the receiver's volumes gets a volume's data (I21, decision 88).
 
 use super::wire::VolumeDetails;
-use isthmus_catalog::{Catalog, Level, ProtectionRecord};
+use isthmus_catalog::{Catalog, Level, ProtectionRecord, Provenance};
 use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
 use isthmus_transfer::stream::Header;
@@ -38,12 +38,10 @@ pub(super) fn destination(
         || Mutation::MatchCopiesByName.is_on()
     {
         // A deleted protection may have left the copy of another volume under this name.
-        let is_another = |id| {
-            let both = catalog.volumes[&id].identity.zip(details);
-            both.is_some_and(|(ours, theirs)| ours != theirs.identity)
-                && !Mutation::MatchCopiesByName.is_on()
+        let is_same = |id| {
+            is_seed_for(catalog, id, (offered, details)) || Mutation::MatchCopiesByName.is_on()
         };
-        return namesake.filter(|it| fits(*it, false) && !is_another(*it));
+        return namesake.filter(|it| fits(*it, false) && is_same(*it));
     }
     // The source may have undeleted a volume whose copy was set aside.
     let set_aside = record
@@ -60,6 +58,32 @@ pub(super) fn destination(
             Likeness::Different => false,
         },
     )
+}
+
+/// Whether a volume outside the protection was copied from the offered one.
+fn is_seed_for(
+    catalog: &Catalog,
+    id: VolumeId,
+    (offered, details): (&Header, Option<&VolumeDetails>),
+) -> bool {
+    if let Some((ours, theirs)) = catalog.volumes[&id].identity.zip(details) {
+        return ours == theirs.identity;
+    }
+    let copied = catalog
+        .snapshots
+        .of(id)
+        .filter_map(|(_, it)| it.provenances.get(&id));
+    copied
+        .filter(|it| it.cluster_id == offered.snapshot.identity.cluster_id)
+        .last()
+        .is_some_and(|it| precedes(it, offered))
+}
+
+/// Whether an image from the peer is of the offered volume. A reinstalled peer uses its volumes' numbers again, but then its snapshots'
+/// numbers have gone back too.
+fn precedes(copied: &Provenance, offered: &Header) -> bool {
+    copied.volume_id == offered.snapshot.volume_id
+        && copied.snapshot_id <= offered.snapshot.identity.snapshot_id
 }
 
 fn likeness(
@@ -80,8 +104,7 @@ fn likeness(
     {
         return Likeness::Different;
     }
-    // Without identities, the points tell which of the peer's volumes the copy came from. A reinstalled peer uses its volumes' numbers
-    // again, but then its snapshots' numbers have gone back too.
+    // Without identities, the points tell which of the peer's volumes the copy came from.
     let image = &offered.snapshot;
     let points = catalog
         .points(record)
@@ -90,11 +113,7 @@ fn likeness(
         .map(|it| catalog.provenance(it.snapshot, copy))
         .rfind(|it| it.cluster_id == image.identity.cluster_id);
     match last {
-        Some(it)
-            if it.volume_id == image.volume_id && it.snapshot_id <= image.identity.snapshot_id =>
-        {
-            Likeness::Same
-        }
+        Some(it) if precedes(&it, offered) => Likeness::Same,
         Some(_) => Likeness::Different,
         None if knows_theirs && record.received.is_none() => Likeness::Different,
         None => Likeness::Unknown,

@@ -108,6 +108,9 @@ impl Catalog {
                 ),
                 (Destination::Existing(id), _) if self.is_seed(*id, record.peer) => continue,
                 (Destination::New(new), None) if new.name == *volume => continue,
+                _ if self.level >= Level::FOURTH => format!(
+                    "the receiver has another volume named {volume:.63}: leave this one out of the protection, or export that one and delete it there; it may be the last copy of its data"
+                ),
                 _ => format!(
                     "the receiver has another volume named {volume:.63}: delete it there, or leave this one out of the protection"
                 ),

@@ -78,9 +78,12 @@ fn manifest(volume_id: u64, snapshot_id: u64, has_details: bool) -> Manifest {
 
 /// Whether the point goes into the existing copy, and its time here.
 fn planned(manifest: &Manifest, asked_ms: u64) -> (bool, u64) {
-    let catalog = upgraded_receiver();
+    planned_in(&upgraded_receiver(), manifest, asked_ms)
+}
+
+fn planned_in(catalog: &Catalog, manifest: &Manifest, asked_ms: u64) -> (bool, u64) {
     match transfer::plan(
-        &catalog,
+        catalog,
         ("shop", &catalog.far.protections["shop"]),
         POINT,
         (manifest, asked_ms),
@@ -170,4 +173,20 @@ fn a_new_source_is_down_while_the_old_one_answers_and_still_serves() {
     assert_eq!(cluster.verdict().level, VerdictLevel::Down);
     cluster.lose_peer();
     assert_eq!(cluster.verdict().level, VerdictLevel::Warning);
+}
+
+#[test]
+fn a_left_copy_without_an_identity_is_a_seed_only_for_its_original() {
+    let mut catalog = upgraded_receiver();
+    let record = &mut catalog.far.protections["shop"];
+    record.members.clear();
+    record.points.clear();
+    for has_details in [false, true] {
+        let is_seed = |volume, snapshot| {
+            planned_in(&catalog, &manifest(volume, snapshot, has_details), NOW_MS).0
+        };
+        assert!(is_seed(ORIGINAL, 19));
+        assert!(!is_seed(ORIGINAL + 1, 19), "recreated");
+        assert!(!is_seed(ORIGINAL, 1), "reinstalled");
+    }
 }
