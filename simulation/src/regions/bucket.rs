@@ -123,6 +123,15 @@ impl State {
         }
     }
 
+    /// Makes the locks that were written before this true time an hour older, which is far longer than a run.
+    pub fn age_locks(&mut self, before: u64) {
+        for (path, (_, written_ms)) in &mut self.objects {
+            if path.starts_with("locks/") && *written_ms < wall_ms(before).cast_signed() {
+                *written_ms -= 3_600_000;
+            }
+        }
+    }
+
     pub fn show_backups(&mut self) {
         self.objects.append(&mut self.hidden);
     }

@@ -111,11 +111,24 @@ impl World {
             })
     }
 
-    /// Whether a job may wait for longer than a run: for an operator to repair the store, or for an abandoned lock to expire.
+    /// Whether a job may wait for an operator to repair the store.
     fn is_excused(&self, job: &JobRecord) -> bool {
-        let has_lost_locks = (0..2)
-            .any(|end| self.ends[end].installation > 1 || self.catalog(end).lineage.number() > 0);
-        job.repository().is_some() && (has_lost_locks || !self.bucket.state().damage.is_empty())
+        job.repository().is_some() && !self.bucket.state().damage.is_empty()
+    }
+
+    /// A cluster that was lost or went back has forgotten its jobs, so their locks can only expire. Returns whether there is such a cluster.
+    fn expire_forgotten_locks(&self) -> bool {
+        let has_forgotten = self.ends.iter().any(|it| {
+            it.installation > 1
+                || it.cluster.catalog().lineage.number() > 0
+                || it.cluster.scenario().all_go_back()
+        });
+        if has_forgotten {
+            self.bucket
+                .state()
+                .age_locks(self.now - JOB_WITHIN.as_nanos() as u64);
+        }
+        has_forgotten
     }
 }
 
@@ -169,10 +182,14 @@ impl Operator {
     /// Returns whether the job ends in time. The catalog forgets a transfer as it ends.
     async fn ends(&self, id: JobId) -> bool {
         let end = self.end;
-        until(&self.world, JOB_WITHIN, move |it| {
-            it.catalog(end).jobs.has_ended(id)
-        })
-        .await;
+        let ends = || {
+            until(&self.world, JOB_WITHIN, move |it| {
+                it.catalog(end).jobs.has_ended(id)
+            })
+        };
+        if !ends().await && self.world.with(|it| it.expire_forgotten_locks()).await {
+            ends().await;
+        }
         let running = self.world.with(move |world| {
             let job = world.catalog(end).jobs.get(id).filter(|it| it.end.is_none())?.clone();
             if !world.is_excused(&job) {
