@@ -2,7 +2,9 @@
 
 use super::store::*;
 use crate::processes::rounds::{DEMO, SOON};
-use isthmus_api::{KvdbSnapshot, SnapshotList};
+use isthmus_api::{
+    BackupRestoreBegun, JobState, KvdbSnapshot, ObservedJob, REQUEST_ID_HEADER, SnapshotList,
+};
 use std::fs;
 use tests::cluster::{Cluster, Options};
 use tests::{Node, http, patience::wait_until, verify};
@@ -230,4 +232,40 @@ fn the_table_of_backups_sums_up_a_large_group() {
         "{brief}"
     );
     assert_eq!(backups(&cluster)[0].volumes.len(), names.len());
+}
+
+#[test]
+fn a_repeated_request_restores_once_although_a_newer_backup_exists() {
+    let (cluster, store) = (
+        Cluster::start(&Options::with_volume(MIB as u64)),
+        Store::start(),
+    );
+    store.add_to(&cluster);
+    let api = cluster.addresses(Node::A1).api();
+    let [first, second] = [1, 2].map(|seed| {
+        write(&cluster, Node::A1, DEMO, (0, MIB), seed);
+        back_up(&cluster, &[DEMO]);
+        let reply = tests::tool::run(
+            "curl",
+            &[
+                "-sS",
+                "--noproxy",
+                "*",
+                "--fail-with-body",
+                "-H",
+                &format!("{REQUEST_ID_HEADER}: 00000000000000ab-1"),
+                "--json",
+                r#"{"volumes":[{"name":"copy"}]}"#,
+                &format!("http://{api}/v1/repositories/{NAME}/restore"),
+            ],
+        );
+        let begun: BackupRestoreBegun = serde_json::from_str(&reply).unwrap();
+        wait_until("the restore succeeds", SOON, || {
+            let shown: ObservedJob = http::get(api, &format!("/v1/jobs/{}", begun.job)).ok()?;
+            (shown.job.state == JobState::Succeeded).then_some(())
+        });
+        (begun.job, content(&cluster, Node::A1, "copy"))
+    });
+    assert_eq!(first, second);
+    assert_ne!(second.1, content(&cluster, Node::A1, DEMO));
 }
