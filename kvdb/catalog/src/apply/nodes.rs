@@ -48,6 +48,7 @@ impl Catalog {
         record.starts = starts;
         record.is_declared_off = false;
         record.boot = boot;
+        self.restart_cuts_on(node, at_ms);
         Ok(Outcome::Changed(Answer::Done))
     }
 

@@ -4,14 +4,14 @@
 //!   Take ──▶ Cutting ── one member: NoteCut; a group: all NoteCut, then all NoteHeld ──▶ Ready ── Delete ──▶ gone, or kept for clones
 //!             │ ▲ │
 //!             └─┘ └── Fail, the last Void, a member's deletion, a forced generation ──▶ Failed
-//!        Void: a new id
+//!        Void, or the start of a member's node: a new id
 //! ```
 
 use super::{Outcome, check_name, cut};
 use crate::answer::{Answer, Refusal};
 use crate::level::Level;
 use crate::record::{Catalog, Cut, RunState, SnapshotMember, SnapshotRecord, SnapshotState};
-use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
+use isthmus_engine::{BLOCK_BYTES, NodeId, SnapshotId, VolumeId};
 use std::collections::BTreeSet;
 
 /// Who takes a snapshot.
@@ -199,8 +199,7 @@ impl Catalog {
         if self.cutting_member(id, volume).is_none_or(|it| it.has_held) {
             return Ok(Outcome::done(false));
         }
-        let mut record = self.snapshots[&id].clone();
-        let attempt = match record.state {
+        let attempt = match self.snapshots[&id].state {
             SnapshotState::Cutting { attempt } if attempt < Catalog::ATTEMPTS_MAX - 1 => {
                 attempt + 1
             }
@@ -221,6 +220,55 @@ impl Catalog {
                 return Ok(self.fail_snapshot(id, &why));
             }
         };
+        self.cut_again(id, attempt)?;
+        Ok(Outcome::done(true))
+    }
+
+    /// No node can tell its start from a rollback of all machines, before which these snapshots may have been finished and copied. With
+    /// the same id and time but other data, they would be wrong bases for increments. So they are cut again, and get a new time.
+    pub(super) fn restart_cuts_on(&mut self, node: NodeId, at_ms: u64) {
+        if self.level < Level::FOURTH {
+            return;
+        }
+        let is_on_node = |volume| {
+            self.volumes
+                .get(&volume)
+                .is_some_and(|it| it.replicas.contains(&node))
+        };
+        let cutting = self
+            .snapshots
+            .cutting_members()
+            .filter(|it| is_on_node(it.0));
+        for id in BTreeSet::from_iter(cutting.map(|it| it.1)) {
+            let record = self.snapshots[&id].clone();
+            let volumes = BTreeSet::from_iter(record.members.keys().copied());
+            // A restore keeps clients out, and no snapshot may move behind its own.
+            if volumes
+                .iter()
+                .filter_map(|it| self.volumes.get(it))
+                .any(|it| it.restore.is_some())
+            {
+                continue;
+            }
+            if let SnapshotState::Cutting { attempt } = record.state
+                && attempt < Catalog::ATTEMPTS_MAX - 1
+                && let Ok(new) = self.cut_again(id, attempt + 1)
+            {
+                let created_ms = self.data_time_ms(&volumes, at_ms);
+                self.snapshots.edit(new, |it| it.created_ms = created_ms);
+                self.date_cutting_point(&record.name, at_ms);
+            } else {
+                self.fail_snapshot(
+                    id,
+                    "its volumes' nodes restarted while it was being taken: take it again",
+                );
+            }
+        }
+    }
+
+    /// Discards the cuts so far, and returns the snapshot's new id.
+    fn cut_again(&mut self, id: SnapshotId, attempt: u8) -> Result<SnapshotId, Refusal> {
+        let mut record = self.snapshots[&id].clone();
         let new = self.new_snapshot_id()?;
         record.state = SnapshotState::Cutting { attempt };
         (record.members.values_mut()).for_each(|it| *it = SnapshotMember::default());
@@ -238,7 +286,7 @@ impl Catalog {
         }
         self.snapshots.remove(id);
         self.snapshots.insert(new, record);
-        Ok(Outcome::done(true))
+        Ok(new)
     }
 
     pub(super) fn fail_snapshot(&mut self, id: SnapshotId, why: &str) -> Outcome {

@@ -311,3 +311,47 @@ fn the_most_snapshots_take_the_room_that_their_bounds_say() {
     cluster.catalog.snapshots = all.collect();
     assert!(cluster.catalog.encode().unwrap().len() < 7 << 20);
 }
+
+#[test]
+fn the_start_of_a_replicas_node_gives_an_unfinished_snapshot_another_id_and_time() {
+    for level in [Level::THIRD, Level::FOURTH] {
+        let mut cluster = Cluster::with_two();
+        cluster.catalog.level = level;
+        cluster.done(take("monday", &[DEMO]));
+        let identity = |it: &Cluster| {
+            (
+                it.id("monday"),
+                it.catalog.snapshots[&it.id("monday")].created_ms,
+            )
+        };
+        let start = |node: u32, starts| {
+            Command::Node(NodeCommand::StartedWith {
+                node: NodeId(node),
+                incarnation: Incarnation(node.into()),
+                starts,
+                boot: crate::BootId(1),
+                terms: crate::NodeTerms {
+                    newest: level,
+                    lease_ms: 1000,
+                },
+            })
+        };
+        let first = identity(&cluster);
+        cluster.done(start(3, 2));
+        assert_eq!(identity(&cluster), first, "the witness has no replica");
+        cluster.done(start(2, 2));
+        let (second, restarts) = (identity(&cluster), level == Level::FOURTH);
+        assert_eq!(
+            (second.0 > first.0, second.1 > first.1),
+            (restarts, restarts)
+        );
+        // Each new time restarts the leader's timeout, so the attempts must be limited.
+        for starts in 3..2 + u64::from(Catalog::ATTEMPTS_MAX) {
+            cluster.done(start(2, starts));
+        }
+        assert_eq!(
+            matches!(cluster.state("monday"), SnapshotState::Failed { .. }),
+            restarts
+        );
+    }
+}

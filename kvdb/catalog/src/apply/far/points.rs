@@ -145,6 +145,17 @@ impl Catalog {
         Ok(Outcome::done(true))
     }
 
+    /// If the snapshot is that of a point which is being cut, gives the point this time.
+    pub(in crate::apply) fn date_cutting_point(&mut self, snapshot: &str, at_ms: u64) {
+        for (name, record) in self.far.protections.clone() {
+            if let Some((id, snapshot)) = record.cutting.filter(|it| it.1 == snapshot) {
+                self.edit_protection(&name, |it| {
+                    it.cutting = Some((PointId { at_ms, ..id }, snapshot))
+                });
+            }
+        }
+    }
+
     pub(super) fn follow_cut(&mut self, name: &str, record: &ProtectionRecord, at_ms: u64) {
         let Some((id, snapshot)) = &record.cutting else {
             return;
