@@ -69,13 +69,12 @@ fn is_seed_for(
     if let Some((ours, theirs)) = catalog.volumes[&id].identity.zip(details) {
         return ours == theirs.identity;
     }
-    let copied = catalog
+    let mut copied = catalog
         .snapshots
         .of(id)
         .filter_map(|(_, it)| it.provenances.get(&id));
     copied
-        .filter(|it| it.cluster_id == offered.snapshot.identity.cluster_id)
-        .last()
+        .rfind(|it| it.cluster_id == offered.snapshot.identity.cluster_id)
         .is_some_and(|it| precedes(it, offered))
 }
 
