@@ -232,6 +232,8 @@ struct Member {
     unable: bool,
     /// Since when it could have gone on: it has done so last, or had nothing to do until then that this replica's own journal had done.
     could_since: Time,
+    /// Since when a client's flush waits for this member, and not for the primary's own journal. Time in `kept_waiting` is left out.
+    owes_flush_since: Option<Time>,
     /// When it last acknowledged a record that it had not acknowledged before.
     progressed: Time,
     /// How long it stood still while clients waited for it, in waits that were too long; half of the time that passes is taken off.

@@ -88,6 +88,22 @@ impl Replica {
         self.ask_to_sync(effects);
     }
 
+    /// Notes which members keep the oldest flush waiting.
+    pub(super) fn note_owed_flushes(&mut self, now: Time) {
+        let durable = self.log.durable();
+        let Some(primary) = self.primary_mut() else {
+            return;
+        };
+        let Some(&(_, through)) = primary.flushes.first().filter(|it| it.1 <= durable) else {
+            return;
+        };
+        for member in primary.members.values_mut() {
+            if member.joiner.is_none() && member.durable < through {
+                member.owes_flush_since.get_or_insert(now);
+            }
+        }
+    }
+
     fn ask_to_sync(&mut self, effects: &mut Effects) {
         let (epoch, adopted) = (self.configuration.epoch, self.adopted);
         let Some(primary) = self.primary_mut() else {

@@ -30,6 +30,7 @@ impl Member {
             prepared: now,
             unable: false,
             could_since: now,
+            owes_flush_since: None,
             progressed: now,
             kept_waiting: Duration::ZERO,
             round_trip: Duration::MAX,
@@ -56,6 +57,7 @@ impl Member {
     /// Time was lost here: its silence is ours.
     pub(super) fn excuse(&mut self, now: Time) {
         (self.heard, self.could_since) = (now, now);
+        self.owes_flush_since = None;
         if let Some(joiner) = &mut self.joiner {
             joiner.excuse(now);
         }

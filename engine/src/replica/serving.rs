@@ -197,10 +197,20 @@ impl Replica {
             return;
         }
         if held > member.held || durable > member.durable {
-            let stood_still = now.since(owed_since.unwrap_or(now).max(member.could_since));
+            let mut stood_still = now.since(owed_since.unwrap_or(now).max(member.could_since));
+            // Writes that reached its kernel meanwhile did not shorten a flush. `excuse_wait` has just set `could_since`, if the link is to blame.
+            if let Some(since) = member
+                .owes_flush_since
+                .take_if(|_| durable > member.durable)
+                && member.could_since < now
+            {
+                stood_still = stood_still.max(now.since(since));
+            }
             let late = primary.pace.late_after(&settings);
             if stood_still >= late.saturating_add(member.round_trip) {
                 member.kept_waiting += stood_still;
+                member.owes_flush_since =
+                    member.owes_flush_since.map(|it| now.min(it + stood_still));
             }
             member.could_since = now;
         }
@@ -226,6 +236,7 @@ impl Replica {
             let progress = self.unless_mistaken(self.progress(primary));
             self.commit(now, progress, effects);
         }
+        self.note_owed_flushes(now);
         self.answer_reads(now, effects);
         let Role::Primary(primary) = &self.role else {
             return;

@@ -287,6 +287,11 @@ fn seeds_at_the_edge_of_a_check_break_no_rule() {
         ("ballast after a restart", 22_000_004_413, Style::Snapshots),
         ("queued backups", 22_000_006_491, Style::Swarm),
         (
+            "late flushes between quick writes",
+            1_808_856_476_992,
+            Style::Swarm,
+        ),
+        (
             "a clone whose only origin was rolled back",
             1_808_843_737_661,
             Style::Swarm,

@@ -396,3 +396,32 @@ fn kvdb_is_told_that_a_rebooted_member_has_caught_up_when_it_holds_everything_an
     a.tick(at(500));
     assert_eq!(a.asked(), [ProposalKind::CaughtUp]);
 }
+
+#[test]
+fn a_member_whose_flushes_are_late_leaves_although_it_takes_writes_at_once() {
+    // Each flush takes the member a second. That is late only if the primary's own journal is faster.
+    for (own_ms, leaves) in [(0, true), (900, false)] {
+        let (mut a, mut flushed) = (serving_held(), Seq::ZERO);
+        for ms in (100..15_000).step_by(100) {
+            a.tick(at(ms));
+            let (epoch, asked) = (epoch(3), at(ms));
+            a.hear(at(ms), B, Message::Grant { epoch, asked });
+            let seq = write(&mut a, at(ms), ms);
+            hold(&mut a, at(ms + 1));
+            a.hear(at(ms + 2), B, held(seq));
+            if ms % 1000 == 0 {
+                a.hear(at(ms + 3), B, acked(flushed));
+                flush(&mut a, at(ms + 4), ms + 1);
+                flushed = seq;
+            }
+            if ms % 1000 == own_ms {
+                a.persist(at(ms + 5));
+            }
+        }
+        assert_eq!(
+            a.asked().contains(&ProposalKind::Shrink),
+            leaves,
+            "{own_ms}"
+        );
+    }
+}
