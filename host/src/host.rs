@@ -124,6 +124,8 @@ pub struct Host<D: Disk, R> {
     next_scrub: Time,
     /// Whose turn it is.
     scrubbed: VolumeId,
+    /// The next snapshot id in the first catalog that it was given.
+    first_new_snapshot: Option<isthmus_engine::SnapshotId>,
 }
 
 macro_rules! context {
@@ -135,6 +137,7 @@ macro_rules! context {
             unwritten: &mut $host.unwritten,
             outputs: $outputs,
             catalog: &$host.catalog,
+            first_new_snapshot: &$host.first_new_snapshot,
             ledger: &mut $host.ledger,
             keeps_older_copies: $host.keeps_older_copies,
             streaming: &$host.streaming,

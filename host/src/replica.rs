@@ -72,6 +72,8 @@ pub struct Context<'a, R> {
     pub outputs: &'a mut Outputs<R>,
     /// The newest catalog.
     pub catalog: &'a Arc<Catalog>,
+    /// Snapshots with lower ids were begun before this process started.
+    pub(crate) first_new_snapshot: &'a Option<isthmus_engine::SnapshotId>,
     /// The journal's credit.
     pub(crate) ledger: &'a mut Ledger,
     /// Whether a returning replica keeps what it held.

@@ -120,6 +120,7 @@ impl<D: Disk, R> Host<D, R> {
             next_sharing: Time::default(),
             scrub: ScrubPace::default(),
             next_scrub: now,
+            first_new_snapshot: None,
             scrubbed: VolumeId(0),
         })
     }

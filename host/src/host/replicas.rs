@@ -6,7 +6,7 @@ use crate::event::Event;
 use crate::output::{ClientError, Outcome, Outputs};
 use crate::replica::Recovering;
 use isthmus_catalog::{Catalog, VolumeRecord};
-use isthmus_engine::{Epoch, Time, VolumeId};
+use isthmus_engine::{Epoch, SnapshotId, Time, VolumeId};
 use isthmus_journal::Disk;
 use isthmus_mutation::Mutation;
 use std::sync::Arc;
@@ -21,6 +21,8 @@ impl<D: Disk, R> Host<D, R> {
             return;
         }
         self.catalog = Arc::clone(&catalog);
+        self.first_new_snapshot
+            .get_or_insert(SnapshotId(catalog.next_snapshot));
         self.ledger.set_level(catalog.level);
         let unseen = self.schedule.unseen();
         unseen.by_catalog.clear();

@@ -7,7 +7,7 @@
 use super::table::LAYERS_MAX;
 use crate::replica::{Context, Replica};
 use crate::wire::Payload;
-use isthmus_catalog::{Command, Cut, SnapshotCommand, SnapshotRecord, SnapshotState};
+use isthmus_catalog::{Command, Cut, Level, SnapshotCommand, SnapshotRecord, SnapshotState};
 use isthmus_engine::{BLOCK_BYTES, BlockRange, RecordKind, SnapshotId, Time};
 use isthmus_mutation::Mutation;
 use isthmus_volume::EXTENT_BLOCKS;
@@ -140,6 +140,7 @@ impl<R> Replica<R> {
         }
         let doublings = attempt.saturating_sub(1).min(4);
         let hold = match record.members.len() {
+            _ if needs_new_id(context, snapshot, record) => Hold::Broken,
             1 => Hold::Needless,
             // By an earlier primary, which may have let go.
             _ if is_ordered => Hold::Broken,
@@ -230,4 +231,16 @@ impl<R> Replica<R> {
                 .push((self.volume, Command::Snapshot(command)));
         }
     }
+}
+
+/// Whether the snapshot may have been finished and copied before a rollback of all machines (decision 88). From level 4, the catalog
+/// replaces its id by itself. Below level 3, nothing copies it.
+fn needs_new_id<R>(
+    context: &Context<'_, R>,
+    snapshot: SnapshotId,
+    record: &SnapshotRecord,
+) -> bool {
+    context.catalog.level == Level::THIRD
+        && context.first_new_snapshot.is_some_and(|it| snapshot < it)
+        && context.catalog.may_cut_again(record)
 }

@@ -242,12 +242,7 @@ impl Catalog {
         for id in BTreeSet::from_iter(cutting.map(|it| it.1)) {
             let record = self.snapshots[&id].clone();
             let volumes = BTreeSet::from_iter(record.members.keys().copied());
-            // A restore keeps clients out, and no snapshot may move behind its own.
-            if volumes
-                .iter()
-                .filter_map(|it| self.volumes.get(it))
-                .any(|it| it.restore.is_some())
-            {
+            if !self.may_cut_again(&record) {
                 continue;
             }
             if let SnapshotState::Cutting { attempt } = record.state
@@ -264,6 +259,13 @@ impl Catalog {
                 );
             }
         }
+    }
+
+    /// False while one of its volumes is being restored. That keeps clients out, and no snapshot may move behind the restore's own.
+    #[must_use]
+    pub fn may_cut_again(&self, record: &SnapshotRecord) -> bool {
+        let mut volumes = record.members.keys().filter_map(|it| self.volumes.get(it));
+        volumes.all(|it| it.restore.is_none())
     }
 
     /// Discards the cuts so far, and returns the snapshot's new id.

@@ -2,6 +2,7 @@
 
 use super::wire::VolumeDetails;
 use isthmus_catalog::{Catalog, Level, ProtectionRecord, Provenance};
+use isthmus_control::time::SKEW_MS;
 use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
 use isthmus_transfer::stream::Header;
@@ -69,13 +70,22 @@ fn is_seed_for(
     if let Some((ours, theirs)) = catalog.volumes[&id].identity.zip(details) {
         return ours == theirs.identity;
     }
+    let cluster_id = offered.snapshot.identity.cluster_id;
     let mut copied = catalog
         .snapshots
         .of(id)
-        .filter_map(|(_, it)| it.provenances.get(&id));
-    copied
-        .rfind(|it| it.cluster_id == offered.snapshot.identity.cluster_id)
-        .is_some_and(|it| precedes(it, offered))
+        .filter_map(|(_, it)| Some((it, it.provenances.get(&id)?)));
+    let Some((snapshot, origin)) = copied.rfind(|it| it.1.cluster_id == cluster_id) else {
+        return false;
+    };
+    // A reinstalled peer's numbers may have caught up, but its volume is younger than the copied data.
+    let taken_ms = snapshot
+        .original_ms
+        .unwrap_or(snapshot.created_ms.saturating_add(SKEW_MS));
+    let is_younger = details.is_some_and(|it| {
+        it.identity.cluster_id == cluster_id && it.identity.created_ms > taken_ms
+    });
+    precedes(origin, offered) && !is_younger
 }
 
 /// Whether an image from the peer is of the offered volume. A reinstalled peer uses its volumes' numbers again, but then its snapshots'

@@ -23,7 +23,7 @@ use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints;
 use isthmus_catalog::{
     Catalog, Command, FarCommand, IntakeSource, IntakeStep, IntakeVolume, JobCommand, JobId,
-    JobStage, PointId, ProtectionCommand,
+    JobStage, PointId, ProtectionCommand, Provenance,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -459,6 +459,11 @@ impl Part<'_> {
                 "the peer sent a different stream than was requested",
             ));
         }
+        if let Some((name, theirs)) = request.base.zip(header.base.as_ref())
+            && !self.has_image(name, &provenance(theirs))
+        {
+            return Err(PeerError::NoBase.into());
+        }
         if let (None, None, Some(bytes)) = (self.counted, &request.ranges, header.data_bytes) {
             let (worker, catalog) = (self.worker, self.worker.own.kvdb.catalog());
             worker
@@ -472,6 +477,18 @@ impl Part<'_> {
             .or(header.data_bytes)
             .filter(|_| request.ranges.is_none());
         Ok(())
+    }
+
+    /// Whether this end's image of that name is the peer's. A source that was rolled back may have cut the point again.
+    fn has_image(&self, name: ImageName, theirs: &Provenance) -> bool {
+        let catalog = self.worker.own.kvdb.catalog();
+        let record = catalog.protection(&self.worker.protection).ok();
+        let point = record.and_then(|it| catalog.point(it, name.point));
+        point.is_some_and(|it| {
+            catalog
+                .provenance(it.snapshot, self.id)
+                .is_same_image(theirs)
+        })
     }
 
     async fn advance(&mut self, position: u64) -> Result<(), Error> {

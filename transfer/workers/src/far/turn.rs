@@ -6,7 +6,7 @@ use crate::commit::KVDB_WITHIN;
 use crate::node::Node;
 use isthmus_engine::NodeId;
 use isthmus_runtime::sleep;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const PERIOD: Duration = Duration::from_secs(3);
@@ -32,13 +32,30 @@ pub fn data_nodes(own: &Node) -> Vec<NodeId> {
 
 /// A node whose disk has failed keeps its sessions, so the nodes before this one are asked. Runs until it is dropped.
 pub async fn watch(own: &Node) {
+    let starts = || {
+        BTreeMap::from_iter(
+            own.kvdb
+                .catalog()
+                .nodes
+                .iter()
+                .map(|(id, it)| (*id, it.starts)),
+        )
+    };
+    let mut known_starts = starts();
     loop {
         sleep(PERIOD).await;
+        let earlier_starts = std::mem::replace(&mut known_starts, starts());
         let (nodes, mut unable) = (data_nodes(own), BTreeSet::new());
         let place = nodes.iter().position(|it| *it == own.id).unwrap_or(0);
         for &node in &nodes[..place] {
             let answer = relay::ask(own, node, &Question::HasMajority, KVDB_WITHIN).await;
-            if answer.is_some_and(|it| serde_json::from_slice(&it).unwrap_or(true)) {
+            // A node that keeps restarting never runs for long enough to record an outage.
+            let has_restarted = earlier_starts
+                .get(&node)
+                .is_some_and(|it| *it != 0 && Some(it) != known_starts.get(&node));
+            if !has_restarted
+                && answer.is_some_and(|it| serde_json::from_slice(&it).unwrap_or(true))
+            {
                 break;
             }
             unable.insert(node);

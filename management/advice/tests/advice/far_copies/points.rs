@@ -190,3 +190,34 @@ fn a_left_copy_without_an_identity_is_a_seed_only_for_its_original() {
         assert!(!is_seed(ORIGINAL, 1), "reinstalled");
     }
 }
+
+#[test]
+fn a_seed_is_not_older_than_its_original() {
+    let mut catalog = upgraded_receiver();
+    let record = &mut catalog.far.protections["shop"];
+    record.members.clear();
+    record.points.clear();
+    let is_seed = |catalog: &Catalog, created_ms| {
+        let mut manifest = manifest(ORIGINAL, 19, true);
+        manifest
+            .details
+            .get_mut(&ORIGINAL)
+            .unwrap()
+            .identity
+            .created_ms = created_ms;
+        planned_in(catalog, &manifest, NOW_MS).0
+    };
+    let copied_ms = catalog.snapshots[&SnapshotId(18)].created_ms;
+    assert!(is_seed(&catalog, copied_ms + 5_000), "clocks differ");
+    assert!(!is_seed(&catalog, copied_ms + HOUR_MS), "reinstalled");
+
+    // An import also has the time of the source's clock.
+    let import = SnapshotRecord {
+        name: "import".to_owned(),
+        original_ms: Some(NOW_MS),
+        ..catalog.snapshots[&SnapshotId(18)].clone()
+    };
+    catalog.snapshots.insert(SnapshotId(19), import);
+    assert!(is_seed(&catalog, NOW_MS));
+    assert!(!is_seed(&catalog, NOW_MS + 5_000), "reinstalled");
+}
