@@ -688,7 +688,7 @@ pub enum Delete {
     /// Backups, permanently; `prune repository` frees their space
     #[command(
         alias = "backups",
-        after_help = "Example:\n  domain-ctl delete backup 3f9c01ab"
+        after_help = "Examples:\n  domain-ctl delete backup 3f9c01ab\n  domain-ctl delete backup missing --repository offsite"
     )]
     Backup(DeleteBackup),
     /// Repositories, from this cluster only; their backups are kept

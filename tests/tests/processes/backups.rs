@@ -1,5 +1,6 @@
-//! Backups with a real S3 server and stock restic: their [`uses`], under [`faults`], with [`keeping`] rules, with a client's [`files`], in many [`rounds`], and after a [`total_loss`].
+//! Backups with a real S3 server and stock restic: their [`uses`], under [`faults`], in the [`absence`] of files or volumes, with [`keeping`] rules, with a client's [`files`], in many [`rounds`], and after a [`total_loss`].
 
+mod absence;
 mod faults;
 mod files;
 mod keeping;

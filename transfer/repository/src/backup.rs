@@ -216,6 +216,7 @@ impl<I: Image> Run<'_, I> {
                 copied => copied?,
             }
         }
+        left_out.extend(self.request.left_out.clone());
         Ok(left_out)
     }
 

@@ -6,6 +6,7 @@ use crate::id::Id;
 use crate::lock::Lock;
 use crate::repository::Repository;
 use crate::{receipts, snapshot};
+use serde::de::IgnoredAny;
 use std::collections::BTreeSet;
 
 impl Repository {
@@ -66,10 +67,17 @@ impl Repository {
                 doomed.iter().all(|it| it.id != **id)
                     && Id::parse(id).is_some_and(|id| present.contains(&id))
             };
-            if let Some(id) = ids.iter().find(is_other) {
-                return Err(Error::Invalid(format!(
-                    "snapshot {id:.8} is unreadable, or is not a backup of volumes. Remove it with `restic forget`"
-                )));
+            for id in ids.iter().filter(is_other).filter_map(|it| Id::parse(it)) {
+                // restic can't remove a damaged file.
+                match self.read_snapshot::<IgnoredAny>(id).await {
+                    Err(Error::Unreadable { .. }) => {}
+                    Err(error) => return Err(error),
+                    Ok(_) => {
+                        return Err(Error::Invalid(format!(
+                            "snapshot {id:.8} is unreadable, or is not a backup of volumes. Remove it with `restic forget`"
+                        )));
+                    }
+                }
             }
             let sets: BTreeSet<String> = doomed.iter().filter_map(|it| it.set.clone()).collect();
             if let Some(writer) = writer {

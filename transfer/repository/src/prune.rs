@@ -13,7 +13,7 @@ use crate::index::file::{self, BLOBS_MAX};
 use crate::lock::Lock;
 use crate::marks::DAMAGED;
 use crate::meter::Meter;
-use crate::pack::{self, Pack};
+use crate::pack::{self, Blob, Pack};
 use crate::probe::PROBES;
 use crate::repository::Repository;
 use crate::store::UNFINISHED;
@@ -51,6 +51,8 @@ pub struct PruneReport {
     pub is_cut_short: bool,
     /// The number of backups whose files are missing, and whose data was kept in case they return.
     pub spared_backups: u64,
+    /// Whether nothing was deleted, because it is unknown which data a missing backup needs.
+    pub is_postponed: bool,
 }
 
 impl Repository {
@@ -89,8 +91,12 @@ impl Run<'_> {
         let (index, usage) = self.survey().await?;
         let mut report = PruneReport {
             spared_backups: usage.spared_backups,
+            is_postponed: usage.is_uncertain,
             ..PruneReport::default()
         };
+        if report.is_postponed {
+            return Ok(report);
+        }
         let (mut unindexed, mut unused) = (
             BTreeMap::from_iter(index.headless.iter().map(|it| (it.id, it.bytes))),
             BTreeMap::new(),
@@ -109,6 +115,7 @@ impl Run<'_> {
             }
         }
         let sparse = usage.sparse_packs(&index);
+        let damaged = repack::blobs_of_damaged(self.repository, &index, &sparse).await?;
         let sizes = sparse
             .iter()
             .filter_map(|it| index.packs[*it as usize].bytes);
@@ -121,8 +128,15 @@ impl Run<'_> {
         self.delete_packs(&unindexed, &mut report).await?;
         self.unindex(&unused).await?;
         self.delete_packs(&unused, &mut report).await?;
-        self.repack(&index, &Arc::new(usage), sparse, &mut report)
-            .await?;
+        self.repack(
+            &index,
+            &Arc::new(usage),
+            sparse,
+            damaged,
+            &mut kept,
+            &mut report,
+        )
+        .await?;
         let marks = index.marked.iter().filter(|id| !kept.contains(id));
         let mut leftovers = Vec::from_iter(marks.map(|id| (format!("{DAMAGED}/{id}"), 0)));
         let now_ms = self.lock.confirm().await?;
@@ -206,6 +220,8 @@ impl Run<'_> {
         index: &Arc<Index>,
         usage: &Arc<Usage>,
         mut sparse: BTreeSet<u32>,
+        mut damaged: BTreeMap<Id, Vec<Blob>>,
+        kept: &mut HashSet<Id>,
         report: &mut PruneReport,
     ) -> Result<(), Error> {
         let Self {
@@ -227,11 +243,14 @@ impl Run<'_> {
                     && let Some(number) = sparse.pop_first()
                 {
                     let pack = index.packs[number as usize];
-                    if repacker.drain(index, usage, number).await? {
+                    if repacker
+                        .drain(index, usage, number, damaged.remove(&pack.id))
+                        .await?
+                    {
                         drained.insert(pack.id, pack.bytes.unwrap_or(0));
                         budget = budget.saturating_sub(usage.used_bytes[number as usize]);
                     } else {
-                        meter.note_damage(index.reader.describe(pack.id), true);
+                        meter.note_damage(index.reader.describe(pack.id), pack.is_sound);
                         repository.mark(DAMAGED, pack.id).await?;
                     }
                 }
@@ -255,6 +274,7 @@ impl Run<'_> {
             writer.flush().await?;
             self.unindex(&drained).await?;
             self.delete_packs(&drained, report).await?;
+            drained.keys().for_each(|it| _ = kept.remove(it));
             report.repacked_packs += drained.len() as u64;
             report.kept_packs -= drained.len() as u64;
             report.kept_bytes =

@@ -4,6 +4,7 @@
 use crate::error::Error;
 use crate::id::Id;
 use crate::repository::Repository;
+use crate::snapshot;
 use isthmus_mutation::Mutation;
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,7 @@ const MISSED: &str = "isthmus/missed";
 /// `restic forget` leaves receipts too, so they must expire.
 const SPARED_FOR_MS: i64 = 30 * 24 * 3_600_000;
 const FILE_BYTES_MAX: u64 = 4096;
+const UNKNOWN_TREE: Id = Id([0; 32]);
 
 #[derive(Serialize, Deserialize)]
 struct Receipt {
@@ -27,6 +29,27 @@ impl Repository {
                 self.encode(&Receipt { tree }),
             )
             .await
+    }
+
+    /// Makes prunes spare a backup that the caller misses, even if its receipt is missing too.
+    pub async fn spare(&self, backup: &str) -> Result<(), Error> {
+        let receipts = self.store.list_ids(FOLDER).await?;
+        if Id::parse(backup).is_none_or(|it| receipts.contains(&it)) {
+            return Ok(());
+        }
+        self.write_receipt(backup, UNKNOWN_TREE).await
+    }
+
+    /// Lets the next prune delete the data of all missing backups. Returns their number.
+    pub async fn forget_missing(&self) -> Result<usize, Error> {
+        // A receipt is written after its backup, so this order spares one that is being written.
+        let mut absent = self.store.list_ids(FOLDER).await?;
+        let present = self.store.list_ids(snapshot::FOLDER).await?;
+        absent.retain(|it| present.binary_search(it).is_err());
+        for id in &absent {
+            self.store.delete(&format!("{FOLDER}/{id}")).await?;
+        }
+        Ok(absent.len())
     }
 
     /// The root trees of the backups that are not `present`, and are still spared. It needs the exclusive lock.

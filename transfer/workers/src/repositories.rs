@@ -3,6 +3,7 @@
 //! Reading order: [`peers`] (keys and probes between data nodes), [`opening`], [`writers`], [`messages`], `pages`, [`calls`], `housekeeping`.
 
 pub mod calls;
+pub(crate) mod health;
 pub(crate) mod housekeeping;
 pub mod messages;
 pub mod opening;

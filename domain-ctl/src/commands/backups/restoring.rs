@@ -208,9 +208,10 @@ impl Restorer<'_> {
             return Ok(());
         }
         let error = ApiError::new("not everything was restored").because("see the errors above");
-        Err(Failure::Refused(error.next(
-            "remove their causes, and repeat the command with --skip-existing",
-        )))
+        Err(Failure::Refused(error.next(match self.from.in_place {
+            true => "remove their causes, and repeat the command",
+            false => "remove their causes, and repeat the command with --skip-existing",
+        })))
     }
 
     /// Creates those schedules of the backup's cluster that this one lacks. One that can't be created is reported, and fails nothing.

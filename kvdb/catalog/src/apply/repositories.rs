@@ -86,6 +86,9 @@ impl Catalog {
             RepositoryCommand::Suspect { job, damage } => {
                 Ok(self.suspect(*job, damage, cause.at_ms))
             }
+            RepositoryCommand::SuspectByListing { name, damage } => {
+                Ok(self.note_suspicion(name, "a listing", damage, cause.at_ms))
+            }
             RepositoryCommand::Configure {
                 name,
                 settings,

@@ -123,6 +123,13 @@ pub enum RepositoryCommand {
         /// Of which repository.
         name: String,
     },
+    /// A listing has shown damage.
+    SuspectByListing {
+        /// In which repository.
+        name: String,
+        /// For people.
+        damage: String,
+    },
 }
 
 impl RepositoryCommand {
@@ -130,6 +137,7 @@ impl RepositoryCommand {
         match self {
             Self::FinishWith { .. }
             | Self::Suspect { .. }
+            | Self::SuspectByListing { .. }
             | Self::Configure { .. }
             | Self::CheckIfDue { .. } => Level::FOURTH,
             _ => Level::THIRD,

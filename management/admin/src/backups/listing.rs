@@ -6,7 +6,7 @@ use crate::errors::HttpError;
 use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::backups::choice;
-use isthmus_api::{Backup, UnlistedVolumes, endpoints};
+use isthmus_api::{ApiError, Backup, BackupList, UnlistedVolumes, endpoints};
 use isthmus_catalog::{Answer, RepositoryCommand, RepositoryTask};
 use std::sync::Arc;
 
@@ -27,7 +27,8 @@ impl Handler for endpoints::list_backups {
 
 impl Handler for endpoints::get_backup {
     async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
-        find(&api, &self.id, self.query.repository.as_deref()).await
+        let list = matching(&api, &self.id, self.query.repository.as_deref()).await?;
+        Ok(choice::by_id(&list.items, &self.id)?.clone())
     }
 }
 
@@ -38,11 +39,12 @@ impl Handler for endpoints::delete_backup {
         if let Some(Answer::Job(job)) = earlier(&api.cluster.local(), call.id) {
             return taking::shown(&api, *job).await;
         }
-        let backup = find(&api, &self.id, self.query.repository.as_deref()).await?;
+        let (name, backup) =
+            find_to_delete(&api, &self.id, self.query.repository.as_deref()).await?;
         let command = RepositoryCommand::Begin {
-            name: backup.repository,
+            name,
             task: RepositoryTask::Forget {
-                backup: backup.id,
+                backup,
                 writer: self.query.writer,
             },
         };
@@ -50,12 +52,39 @@ impl Handler for endpoints::delete_backup {
     }
 }
 
-async fn find(api: &Api, id: &str, repository: Option<&str>) -> Result<Backup, HttpError> {
+/// The repository, and the id in it. A file that is missing or damaged can be deleted too.
+async fn find_to_delete(
+    api: &Api,
+    id: &str,
+    repository: Option<&str>,
+) -> Result<(String, String), HttpError> {
+    if id == "missing" {
+        let name = repository.ok_or_else(|| {
+            HttpError::field("repository", "name the one whose backups are missing")
+        })?;
+        return Ok((name.to_owned(), RepositoryTask::MISSING_BACKUPS.to_owned()));
+    }
+    let list = matching(api, id, repository).await?;
+    if list.items.is_empty() && list.unreadable > 0 {
+        let name = repository
+            .filter(|_| id.len() == RepositoryTask::MISSING_BACKUPS.len())
+            .ok_or_else(|| {
+                HttpError::conflict(ApiError::new(format!("backup {id} is unreadable")).next(
+                    "give --repository, and the full ID that domain-ctl check repository shows",
+                ))
+            })?;
+        return Ok((name.to_owned(), id.to_ascii_lowercase()));
+    }
+    let backup = choice::by_id(&list.items, id)?;
+    Ok((backup.repository.clone(), backup.id.clone()))
+}
+
+async fn matching(api: &Api, id: &str, repository: Option<&str>) -> Result<BackupList, HttpError> {
     let facts = Arc::new(gather::facts_of_nodes(api.cluster.as_ref()).await);
     let list = asking::list(&api.cluster, &facts, repository, Some(id)).await?;
     match list.problems.first_key_value() {
         Some((name, why)) if list.items.is_empty() => Err(asking::unlisted(name, why)),
-        _ => Ok(choice::by_id(&list.items, id)?.clone()),
+        _ => Ok(list),
     }
 }
 

@@ -4,7 +4,9 @@ use super::choice;
 use super::origin::{self, SKEW_MS, Version};
 use crate::descriptions;
 use crate::rejection::Rejection;
-use isthmus_api::{ApiError, BackupList, BackupRestoreBegun, BackupVolume, RestoreBackup};
+use isthmus_api::{
+    ApiError, BackupChoice, BackupList, BackupRestoreBegun, BackupVolume, RestoreBackup, timestamp,
+};
 use isthmus_catalog::{Catalog, Destination, IntakePlan, IntakeSource, JobId, PlannedVolume};
 use isthmus_transfer::VolumeDescription;
 use std::collections::BTreeMap;
@@ -72,6 +74,9 @@ pub(super) fn from_versions(
         let namesakes = &all[source.name.as_str()];
         notes.extend(origin::namesake_note(version, namesakes));
         notes.extend(origin::continuation_note(version, namesakes));
+        if wanted.backup == BackupChoice::default() {
+            notes.extend(missing_note(catalog, version, namesakes));
+        }
         let is_decided =
             wanted.backup.id.is_some() || wanted.backup.cluster.is_some() || source.name != *name;
         let destination = match catalog.volumes.named(name) {
@@ -85,6 +90,16 @@ pub(super) fn from_versions(
                     it.block_bytes, source.block_bytes
                 );
                 return refusal(why, "restore it under a new name");
+            }
+            Some(_) if backup.damaged && wanted.force && !wanted.accept_damage => {
+                let why = format!(
+                    "the last check found backup {:.8} damaged, so --force could disconnect the clients in vain",
+                    backup.id
+                );
+                return refusal(
+                    why,
+                    "choose another with --previous or --backup, add --accept-damage, or stop the clients and leave out --force",
+                );
             }
             Some((id, _)) => {
                 if !is_decided {
@@ -132,6 +147,18 @@ pub(super) fn from_versions(
         notes,
     };
     Ok((plan, answer))
+}
+
+/// Says so if this cluster has made a newer backup of the volume than any that is `listed`.
+fn missing_note(catalog: &Catalog, chosen: Version<'_>, listed: &[Version<'_>]) -> Option<String> {
+    let (name, repository) = (&chosen.volume.name, &chosen.backup.repository);
+    let (id, record) = (
+        catalog.volumes.named(name)?.0,
+        catalog.repositories.get(repository)?,
+    );
+    let newest_ms = record.volumes.get(&id)?.newest.as_ref().map(|it| it.at_ms);
+    let newest_ms = newest_ms.max(record.health.lost.get(&id).copied())?;
+    (newest_ms > chosen.backup.time_ms && listed.iter().all(|it| it.backup.time_ms != newest_ms)).then(|| format!("the newest backup of {name}, of {}, is missing, so an older one is used: run domain-ctl check repository {repository}", timestamp::to_the_second(newest_ms)))
 }
 
 /// Adds what the catalog has chosen for the job.

@@ -222,3 +222,22 @@ fn the_volumes_of_other_clusters_are_named() {
         "{plan:?}"
     );
 }
+
+#[test]
+fn no_client_is_disconnected_for_a_damaged_backup() {
+    let (prod, all) = (
+        with_db(PROD, 1, None),
+        [Backup {
+            damaged: true,
+            ..backup(1, PROD, &[DB])
+        }],
+    );
+    assert!(chosen(&prod, &all, |it| it.restore.force = true).contains("--accept-damage"));
+    assert_eq!(
+        chosen(&prod, &all, |it| (
+            it.restore.force,
+            it.restore.accept_damage
+        ) = (true, true)),
+        "db@1"
+    );
+}

@@ -240,3 +240,48 @@ fn a_folder_must_be_the_same_on_all_nodes_and_stay_mounted() {
     cluster.done(&["prune", "repository", NAME]);
     assert_eq!(files_under(&share.0.join("data")).len(), 0);
 }
+
+#[test]
+fn a_backup_whose_snapshot_was_lost_with_a_site_makes_way_for_the_next() {
+    let (mut cluster, store) = (
+        Cluster::start(&Options::with_volume(32 * MIB as u64)),
+        Store::start(),
+    );
+    store.add_to(&cluster);
+    write(&cluster, Node::A1, DEMO, (0, MIB), 1);
+    let expected = content(&cluster, Node::A1, DEMO);
+    back_up(&cluster, &[DEMO]);
+    cluster.stop_node(Node::B1);
+    write(&cluster, Node::A1, DEMO, (0, 32 * MIB), 2);
+    cluster.done(&[
+        "backup",
+        "volume",
+        DEMO,
+        "--repository",
+        NAME,
+        "--limit",
+        "1MiB/s",
+    ]);
+    under_way(&cluster, "2");
+    cluster.kill(Node::A1);
+    cluster.start_node(Node::B1);
+    cluster.until_done(
+        &[
+            "deactivate",
+            "clusterdomain",
+            "site-a",
+            "--accept-data-loss",
+            "--wait",
+        ],
+        SOON,
+    );
+    wait_until("the job has failed", tests::pair::WITHIN, || {
+        let shown: ObservedJob = cluster.get(&["describe", "job", "2"])?;
+        (shown.job.state == JobState::Failed).then_some(())
+    });
+
+    back_up(&cluster, &[DEMO]);
+    write(&cluster, Node::B1, DEMO, (0, 2 * MIB), 3);
+    cluster.until_done(&restore(DEMO, &["--in-place"]), SOON);
+    assert_eq!(content(&cluster, Node::B1, DEMO), expected);
+}

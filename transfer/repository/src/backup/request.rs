@@ -7,7 +7,7 @@ use crate::heads::Set;
 use crate::snapshot::{MANIFEST_BYTES_MAX, MANIFEST_NAME};
 use bytes::Bytes;
 use isthmus_transfer::{Image, SnapshotIdentity, VolumeDescription};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const VOLUMES_MAX: usize = 256;
 const FILES_MAX: usize = 256;
@@ -30,6 +30,8 @@ pub struct BackupRequest<I> {
     pub set: Option<Set>,
     /// Up to 256; at least one unless there are staged files.
     pub volumes: Vec<BackupVolume<I>>,
+    /// The names of the group's other volumes, each with the reason why it is left out.
+    pub left_out: BTreeMap<String, String>,
     /// Kept in the manifest.
     pub schedules: serde_json::Value,
     /// Stored under `/.isthmus/`.

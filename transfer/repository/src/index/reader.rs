@@ -7,13 +7,17 @@ use crate::pack;
 use crate::store::Store;
 use crate::store::listed::{Listed, reread};
 use bytes::Bytes;
+use isthmus_runtime::{Instant, sleep};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 /// A pack that fails for this long, while other packs work, is damaged.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// A listed pack that is not found is waited for so long.
+const ABSENCE_MAX: Duration = Duration::from_secs(10);
 const OTHERS_MAX: usize = 4;
 
 pub(crate) struct PackReader {
@@ -22,6 +26,8 @@ pub(crate) struct PackReader {
     others: Vec<String>,
     /// Each with the reason, for people.
     bad: Mutex<BTreeMap<Id, String>>,
+    /// Whether a pack was waited for in vain. Then no other is, so that a job ends in time.
+    has_lost_one: AtomicBool,
 }
 
 impl PackReader {
@@ -34,6 +40,7 @@ impl PackReader {
                 .map(|it| pack::path(it.id))
                 .collect(),
             bad: Mutex::default(),
+            has_lost_one: false.into(),
         }
     }
 
@@ -47,16 +54,21 @@ impl PackReader {
         } else {
             PATIENCE
         };
-        match self
-            .store
-            .get_listed(
-                &pack::path(pack),
-                Part::Range(range),
-                &self.others,
-                patience,
-            )
-            .await
+        let (path, begun) = (pack::path(pack), Instant::now());
+        let get = || {
+            self.store
+                .get_listed(&path, Part::Range(range.clone()), &self.others, patience)
+        };
+        let mut read = get().await;
+        while matches!(read, Ok(None))
+            && !self
+                .has_lost_one
+                .fetch_or(begun.elapsed() >= ABSENCE_MAX, Relaxed)
         {
+            sleep(Duration::from_millis(250)).await;
+            read = get().await;
+        }
+        match read {
             Err(Error::Unreadable { why, .. }) => {
                 self.bad
                     .lock()

@@ -1,13 +1,14 @@
 //! Copies the used blobs of sparse packs into new ones.
 
-use super::usage::{ENTRY_BYTES, Usage};
+use super::usage::{ENTRY_BYTES, REPACKED_BYTES_MAX, Usage};
 use crate::error::Error;
 use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;
-use crate::pack::{self, Kind, OpenPack, Pack, Sealed};
+use crate::pack::{self, Blob, Kind, OpenPack, Pack, Sealed};
 use crate::repository::Repository;
 use crate::task::blocking;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::Arc;
 
@@ -30,12 +31,14 @@ impl<'a> Repacker<'a> {
         }
     }
 
-    /// Returns false, and copies nothing, if the pack is damaged.
+    /// Returns false, and copies nothing, if it meets damage. A pack that is known to be damaged comes with its `listed` blobs, and only
+    /// the used ones must be intact.
     pub async fn drain(
         &mut self,
         index: &Arc<Index>,
         usage: &Arc<Usage>,
         number: u32,
+        listed: Option<Vec<Blob>>,
     ) -> Result<bool, Error> {
         let (pack, repository) = (index.packs[number as usize], self.repository);
         let read = || async {
@@ -45,7 +48,8 @@ impl<'a> Repacker<'a> {
                 .read(pack.id, 0..pack.bytes.unwrap_or(0))
                 .await?;
             let (repository, index, usage) = (repository.clone(), index.clone(), usage.clone());
-            blocking(move || used_blobs(&repository, &index, &usage, number, &file)).await
+            let listed = listed.clone();
+            blocking(move || used_blobs(&repository, &index, &usage, number, &file, listed)).await
         };
         let Some(blobs) = index.reader.insist(pack.id, read, Option::is_some).await? else {
             return Ok(false);
@@ -84,13 +88,41 @@ impl<'a> Repacker<'a> {
     }
 }
 
-/// None unless the file is intact, and its header has every blob that the index finds in it.
+/// The index's entries for the damaged ones of these packs, whose headers may be unreadable.
+pub(super) async fn blobs_of_damaged(
+    repository: &Repository,
+    index: &Index,
+    numbers: &BTreeSet<u32>,
+) -> Result<BTreeMap<Id, Vec<Blob>>, Error> {
+    let packs = numbers.iter().map(|it| index.packs[*it as usize]);
+    let mut wanted = BTreeSet::from_iter(packs.filter(|it| !it.is_sound).map(|it| it.id));
+    let (mut sources, mut found) = (index.sources.iter(), BTreeMap::new());
+    while !wanted.is_empty()
+        && let Some(&source) = sources.next()
+    {
+        let packs = index.packs_in(repository, source).await?.into_iter();
+        found.extend(
+            packs
+                .filter(|it| wanted.remove(&it.id))
+                .map(|it| (it.id, it.blobs)),
+        );
+    }
+    Ok(found)
+}
+
+fn is_intact(repository: &Repository, blob: Blob, sealed: &[u8]) -> bool {
+    u64::from(blob.uncompressed_length) <= REPACKED_BYTES_MAX
+        && blob.open(&repository.key, sealed).is_some()
+}
+
+/// None unless the file has an intact copy of every used blob that the index finds in it.
 fn used_blobs(
     repository: &Repository,
     index: &Index,
     usage: &Usage,
     number: u32,
     file: &[u8],
+    listed: Option<Vec<Blob>>,
 ) -> Result<Option<Vec<Sealed>>, Error> {
     let header = || {
         let (rest, length) = file
@@ -104,12 +136,14 @@ fn used_blobs(
         )
     };
     let mut used = Vec::new();
-    for blob in header().unwrap_or_default() {
+    let is_damaged = listed.is_some();
+    for blob in listed.or_else(header).unwrap_or_default() {
         let places = index.places(blob.id, blob.kind)?;
         if places
             .iter()
             .any(|it| (it.pack_number, it.blob.offset) == (number, blob.offset) && usage.has(it))
             && let Some(data) = file.get(blob.range().start as usize..blob.range().end as usize)
+            && (!is_damaged || is_intact(repository, blob, data))
         {
             used.push(Sealed {
                 blob,

@@ -16,7 +16,9 @@ use std::sync::Arc;
 /// Packs are rewritten until at most this share of the repository is unused, as in restic.
 const UNUSED_PERCENT_MAX: u64 = 5;
 /// A pack is rewritten in memory.
-const REPACKED_BYTES_MAX: u64 = 64 << 20;
+pub(super) const REPACKED_BYTES_MAX: u64 = 64 << 20;
+/// The lists of their blobs are held in memory.
+const DAMAGED_PACKS_MAX: usize = 1024;
 /// A blob's entry in its pack's header, and the rest of that header.
 pub(super) const ENTRY_BYTES: u64 = 41;
 const HEADER_BYTES: u64 = 36;
@@ -30,6 +32,8 @@ pub(super) struct Usage {
     pub spares: BTreeSet<(u32, u32)>,
     /// The backups that are missing, and whose data counts as used.
     pub spared_backups: u64,
+    /// Whether a missing backup's tree is missing too, so that any blob may be used.
+    pub is_uncertain: bool,
 }
 
 impl Usage {
@@ -44,6 +48,7 @@ impl Usage {
             used_bytes: vec![0; index.packs.len()],
             spares: BTreeSet::new(),
             spared_backups: 0,
+            is_uncertain: false,
         };
         let (mut walk, present) = (
             Walk::default(),
@@ -99,7 +104,19 @@ impl Usage {
             .map(|it| it.1)
             .sum::<u64>()
             .saturating_sub(allowed);
-        let mut chosen = BTreeSet::new();
+        // A damaged pack can go once its used blobs are saved.
+        let damaged =
+            index
+                .packs
+                .iter()
+                .zip(&self.used_bytes)
+                .zip(0..)
+                .filter(|((pack, used), _)| {
+                    !pack.is_sound
+                        && **used > 0
+                        && pack.bytes.is_some_and(|it| it <= REPACKED_BYTES_MAX)
+                });
+        let mut chosen = BTreeSet::from_iter(damaged.map(|it| it.1).take(DAMAGED_PACKS_MAX));
         for (_, unused, number) in sizes {
             if excess > 0 && unused > 0 {
                 chosen.insert(number);
@@ -119,6 +136,7 @@ impl Usage {
     ) -> Result<Self, Error> {
         while let Some(id) = walk.pop() {
             if !is_strict && !index.places(id, Kind::Tree)?.iter().any(Place::exists) {
+                self.is_uncertain = true;
                 continue;
             }
             let (tree, index) = (

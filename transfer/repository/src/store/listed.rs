@@ -67,9 +67,15 @@ impl Store {
                 Err(
                     error @ (Error::Unreachable(_) | Error::Throttled(_) | Error::Unsupported(_)),
                 ) => error,
+                // A bucket can deny single objects. For a folder, the error has better advice.
+                Err(error @ Error::Refused(_))
+                    if !self.is_folder() && path.starts_with("data/") =>
+                {
+                    error
+                }
                 result => return result,
             };
-            if let Error::Unreachable(why) | Error::Unsupported(why) = &error
+            if let Error::Unreachable(why) | Error::Unsupported(why) | Error::Refused(why) = &error
                 && self.reads_another(path, others).await
             {
                 failures += 1;
@@ -81,7 +87,10 @@ impl Store {
                         format!("the store fails to read it ({why})"),
                     ));
                 }
-            } else if self.is_folder() || begun.elapsed() >= self.patience {
+            } else if self.is_folder()
+                || matches!(error, Error::Refused(_))
+                || begun.elapsed() >= self.patience
+            {
                 return Err(error);
             } else {
                 (failures, since) = (0, Instant::now());

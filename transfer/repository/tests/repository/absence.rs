@@ -114,3 +114,18 @@ async fn a_check_protects_the_backups_of_an_earlier_version_from_a_prune() {
     let report = prune(&repository).await.unwrap();
     assert_eq!((report.deleted_packs, report.spared_backups), (0, 1));
 }
+
+#[tokio::test]
+async fn a_prune_deletes_nothing_while_a_missing_backup_lacks_its_trees() {
+    let site = Site::folder();
+    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+    let first = back_up(&repository, &mut disk, 1, None).await;
+    let paths = [&site.files("snapshots")[..], &site.packs()[1..]].concat();
+    let contents = Vec::from_iter(paths.iter().map(|it| fs::read(it).unwrap()));
+    paths.iter().for_each(|it| fs::remove_file(it).unwrap());
+    assert_eq!(prune(&repository).await.unwrap().deleted_packs, 0);
+    for (path, content) in paths.iter().zip(contents) {
+        fs::write(path, content).unwrap();
+    }
+    assert_restores(&repository, &first, &disk.data).await;
+}

@@ -184,3 +184,26 @@ async fn a_listing_counts_unreadable_snapshots_and_shares_equal_schedules() {
         &backups[1].volumes[0]
     ));
 }
+
+#[tokio::test]
+async fn a_prune_replaces_a_damaged_pack_once_no_backup_needs_its_bad_blob() {
+    let site = Site::folder();
+    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+    let (first, old) = (
+        back_up(&repository, &mut disk, 1, None).await,
+        disk.data.clone(),
+    );
+    let pack = site.packs().remove(0);
+    corrupt(&pack, 100);
+    corrupt(&pack, pack.metadata().unwrap().len() - 10);
+    assert!(!check(&repository, 1000).await.is_ok());
+    prune(&repository).await.unwrap();
+    assert!(pack.exists());
+
+    disk.at(MIB / 2..MIB).fill(7);
+    back_up(&repository, &mut disk, 2, None).await;
+    prune(&repository).await.unwrap();
+    assert!(check(&repository, 1000).await.is_ok() && site.is_tidy());
+    assert_restores(&repository, &first, &old).await;
+    site.restic("check --read-data");
+}

@@ -176,6 +176,7 @@ pub fn request<I: Image>(image: I, number: u64, parent: Option<&Backup>) -> Back
         schedules: serde_json::json!([{"cron": "@daily"}]),
         files: vec![],
         staged: None,
+        left_out: [].into(),
         cluster_volumes: vec![],
         is_compatible: false,
     }

@@ -15,6 +15,24 @@ async fn a_pack_that_the_store_cannot_read_is_damage_and_is_stored_again() {
     fail_one_pack("ServiceUnavailable", "fails to read it").await;
 }
 
+#[tokio::test]
+async fn a_pack_that_alone_is_denied_is_damage_and_is_stored_again() {
+    fail_one_pack("AccessDenied", "fails to read it").await;
+}
+
+#[tokio::test]
+async fn a_listed_pack_that_is_not_found_for_a_while_is_no_damage() {
+    let site = Site::bucket();
+    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+    let first = back_up(&repository, &mut disk, 1, None).await;
+    let pack = site.packs()[0].file_name().unwrap().display().to_string();
+    site.set_faults(Faults {
+        failed_downloads: Some((10, "NoSuchKey", pack)),
+        ..Faults::default()
+    });
+    assert_restores(&repository, &first, &disk.data).await;
+}
+
 async fn fail_one_pack(code: &'static str, cause: &str) {
     let site = Site::bucket();
     let repository = site.create().await;

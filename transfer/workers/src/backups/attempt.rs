@@ -207,8 +207,30 @@ impl Worker {
             Error::Locked { .. } => 35 * 60,
             // Giving up undoes all the work of a restore.
             _ if self.is_restore => 15 * 60,
+            // The next backup waits for this one, and is urgent after a loss.
+            Error::Volume(_) if self.may_have_lost_its_snapshot() => 5,
             Error::Unreachable(_) | Error::Throttled(_) | Error::Volume(_) => 45,
             _ => 8,
+        })
+    }
+
+    /// Whether one of a backup's volumes may have gone back to a time before its snapshot.
+    fn may_have_lost_its_snapshot(&self) -> bool {
+        let catalog = self.own.kvdb.catalog();
+        let id = catalog
+            .jobs
+            .get(self.job.0)
+            .and_then(|it| it.repository_job()?.backup()?.snapshot);
+        let mut members = id
+            .and_then(|it| catalog.snapshots.get(&it))
+            .into_iter()
+            .flat_map(|it| &it.members);
+        members.any(|(id, it)| {
+            it.cut.is_some_and(|cut| {
+                catalog
+                    .mark(*id)
+                    .is_none_or(|it| it.unbroken_since > cut.position.epoch)
+            })
         })
     }
 

@@ -1,9 +1,12 @@
 //! Checking and pruning a repository, deleting a backup, and taking a backup set over.
 
 use super::attempt::{Attempt, Worker, confirmed};
+use crate::repositories::health::vanished;
 use crate::repositories::writers::is_client_set;
 use isthmus_api::size;
-use isthmus_catalog::{BackupPoint, Level, TaskFindings, TaskResult, VolumeIdentity};
+use isthmus_catalog::{
+    BackupPoint, Level, RepositoryTask, TaskFindings, TaskResult, VolumeIdentity,
+};
 use isthmus_engine::VolumeId;
 use isthmus_mutation::Mutation;
 use isthmus_repository::{Backup, CheckReport, Error, Listing, ranges_in_words};
@@ -63,6 +66,8 @@ pub async fn check(
         report.absent_backups,
     );
     let backups = attempt.repository.list().await?.backups;
+    // A check also works with read access alone.
+    let _ = spare_vanished(attempt, &backups).await;
     let is_usable = |backup: &Backup, volume: VolumeId| {
         report
             .broken
@@ -137,7 +142,15 @@ pub fn unreadable(worker: &Worker, error: &Error) -> TaskResult {
 
 pub async fn prune(attempt: &Attempt) -> Result<TaskResult, Error> {
     attempt.limit(attempt.known.settings.bytes_per_second_max);
+    spare_vanished(attempt, &attempt.repository.list().await?.backups).await?;
     let report = attempt.repository.prune(&attempt.meter).await?;
+    if report.is_postponed {
+        let summary = format!(
+            "deleted nothing, because a missing backup may need any data for 30 days; put its files back, or run domain-ctl delete backup missing --repository {}",
+            attempt.name
+        );
+        return result(attempt, summary).await;
+    }
     let mut summary = format!(
         "deleted {} packs ({}), and kept {} ({})",
         report.deleted_packs,
@@ -167,8 +180,16 @@ pub async fn forget(
     client: Option<&str>,
 ) -> Result<TaskResult, Error> {
     let (repository, ids) = (&attempt.repository, [backup.to_owned()]);
+    if backup == RepositoryTask::MISSING_BACKUPS {
+        let summary = format!(
+            "missing backups whose data the next prune deletes: {}",
+            repository.forget_missing().await?
+        );
+        return result(attempt, summary).await;
+    }
+    spare_vanished(attempt, &repository.list().await?.backups).await?;
     let set = match repository.find(backup).await {
-        Err(Error::UnknownBackup(_)) => None,
+        Err(Error::UnknownBackup(_) | Error::Unreadable { .. }) => None,
         found => found?.set,
     };
     match client.is_none() && set.as_deref().is_some_and(is_client_set) {
@@ -204,6 +225,17 @@ pub async fn take_over(
         summary,
         ..TaskResult::default()
     })
+}
+
+/// To be called before a job's result makes the catalog forget the backups that have vanished.
+async fn spare_vanished(attempt: &Attempt, backups: &[Backup]) -> Result<(), Error> {
+    let now = attempt.own.kvdb.catalog();
+    for id in vanished(&attempt.catalog, &attempt.name, backups) {
+        if !now.is_deleting_backup(id) {
+            attempt.repository.spare(id).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn result(attempt: &Attempt, summary: String) -> Result<TaskResult, Error> {

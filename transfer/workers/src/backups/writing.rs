@@ -10,11 +10,13 @@ use isthmus_advice::{descriptions, kvdb_recovery};
 use isthmus_api::size;
 use isthmus_catalog::{BackupTask, Catalog, Level, TaskFindings, TaskResult};
 use isthmus_control::schedules::Calendar;
+use isthmus_control::schedules::subjects;
 use isthmus_mutation::Mutation;
 use isthmus_repository::{BackupRequest, BackupVolume, Error, Parent, Set};
 use isthmus_runtime::now_ms;
 use isthmus_transfer::{SnapshotIdentity, VolumeDescription};
 use ring::digest::{SHA256, digest};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +28,7 @@ const TENANTS_PREFIX: &str = "volsync-";
 /// A backup without a schedule is paced as if it had at most this interval, because somebody waits for it.
 const MANUAL_INTERVAL_MS_MAX: u64 = 20 * 60_000;
 const VOLUME_RANGES_MAX: usize = 256;
+const BEING_RESTORED: &str = "it was being restored";
 
 pub async fn run(
     attempt: &Attempt,
@@ -64,7 +67,7 @@ pub async fn run(
             backup.id
         ));
     }
-    if let Some(why) = backup.left_out.values().next() {
+    if let Some(why) = backup.left_out.values().find(|it| *it != BEING_RESTORED) {
         let names = Vec::from_iter(backup.left_out.keys().map(String::as_str)).join(", ");
         result.failure = Some(format!(
             "backup {:.8} is partial: it has {} of {} volumes, and lacks {names:.150}: {why}",
@@ -163,9 +166,34 @@ fn request(
         is_compatible: catalog.level < Level::FOURTH,
         staged: task.files.as_ref().map(|it| it.id.clone()),
         volumes: volumes.collect::<Option<_>>()?,
+        left_out: skipped(attempt, task).unwrap_or_default(),
         schedules: serde_json::to_value(schedules.unwrap_or_default()).ok()?,
         files: Vec::from_iter(saved.map(|it| (KVDB_FILE.to_owned(), it.into()))),
     })
+}
+
+/// The volumes that the schedule has skipped. A restore must not conclude that they have left the group.
+fn skipped(attempt: &Attempt, task: &BackupTask) -> Option<BTreeMap<String, String>> {
+    let catalog = &attempt.catalog;
+    let schedule = catalog.schedules.get(task.schedule.as_ref()?)?;
+    if catalog.level < Level::FOURTH || catalog.volumes.get(task.volumes.first()?)?.is_standby {
+        return None;
+    }
+    let selected = subjects::find(catalog, &schedule.plan.subjects)
+        .ok()?
+        .volumes;
+    let others = selected
+        .iter()
+        .filter(|it| !task.volumes.contains(it))
+        .map(|it| &catalog.volumes[it]);
+    // The restore may have ended since.
+    let restored =
+        others.filter(|it| !it.is_standby && (it.restore.is_some() || it.last_restore.is_some()));
+    Some(
+        restored
+            .map(|it| (it.name.clone(), BEING_RESTORED.to_owned()))
+            .collect(),
+    )
 }
 
 /// A cluster whose machines were all rolled back uses its job numbers again, and may cut a snapshot again with the same date and other

@@ -1,7 +1,7 @@
 //! Carries the admin API's questions about a repository to a data node, and answers them there.
 
 use super::messages::{ClientQuestion, RepositoryCall, RepositoryReply};
-use super::{opening, pages, writers};
+use super::{health, opening, pages, writers};
 use crate::node::Node;
 use crate::seams::{Pool, Service};
 use bytes::Bytes;
@@ -101,7 +101,12 @@ async fn reply(own: &Arc<Node>, call: RepositoryCall) -> Result<RepositoryReply,
                     .list_matching(prefix.as_deref().unwrap_or_default())
                     .await
             };
-            let listing = listed.await.map_err(|it| it.to_string())?;
+            let before = own.kvdb.catalog();
+            let listed = listed.await;
+            if prefix.is_none() || listed.is_err() {
+                health::report(own, &before, &name, &listed).await;
+            }
+            let listing = listed.map_err(|it| it.to_string())?;
             Ok(pages::page(
                 &name,
                 listing,

@@ -9,6 +9,7 @@
 use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, check_name, cut};
 use crate::command::{Cause, TaskFindings, TaskResult};
+use crate::level::Level;
 use crate::record::{
     Catalog, ClientFiles, Intake, IntakeSource, JobId, JobKind, JobOutcome, JobStage,
     RepositoryCheck, RepositoryJob, RepositoryTask,
@@ -46,6 +47,12 @@ impl Catalog {
                 read_per_mille: 0..=1000,
             } => format!("check repository {name}"),
             RepositoryTask::Prune => format!("prune repository {name}"),
+            RepositoryTask::Forget {
+                backup,
+                writer: None,
+            } if backup == RepositoryTask::MISSING_BACKUPS && self.level >= Level::FOURTH => {
+                format!("delete the missing backups from repository {name}")
+            }
             RepositoryTask::Forget { backup, writer } if backup.len() == BACKUP_ID_BYTES => {
                 writer.as_deref().map_or(Ok(()), check_writer)?;
                 if let Some(job) = self.restore_from(backup) {
@@ -195,6 +202,12 @@ impl Catalog {
         });
         Ok(Outcome::done(true))
     }
+}
+
+impl RepositoryTask {
+    /// In [`RepositoryTask::Forget`], this id means all backups whose files are missing. A worker of version 0.3 finds nothing to delete.
+    pub const MISSING_BACKUPS: &str =
+        "0000000000000000000000000000000000000000000000000000000000000000";
 }
 
 impl ClientFiles {

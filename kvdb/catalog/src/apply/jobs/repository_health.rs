@@ -99,20 +99,31 @@ impl Catalog {
 
     pub(in crate::apply) fn suspect(&mut self, job: JobId, damage: &str, at_ms: u64) -> Outcome {
         let name = self.jobs.get(job).and_then(JobRecord::repository);
-        let Some((name, record)) = name.and_then(|it| self.repositories.get_key_value(it)) else {
+        let name = name.unwrap_or_default().to_owned();
+        self.note_suspicion(&name, &format!("job {job}"), damage, at_ms)
+    }
+
+    pub(in crate::apply) fn note_suspicion(
+        &mut self,
+        name: &str,
+        finder: &str,
+        damage: &str,
+        at_ms: u64,
+    ) -> Outcome {
+        let Some(record) = self.repositories.get(name) else {
             return Outcome::done(false);
         };
-        let (name, known) = (name.clone(), record.health.suspicion.as_ref());
+        let known = record.health.suspicion.as_ref();
         if known.is_some_and(|it| it.text == cut(damage)) {
             return Outcome::done(false);
         }
         // More news must not put the check off.
         let incident = self.incident(damage, known.map_or(at_ms, |it| it.at_ms));
-        self.edit_health(&name, |it| it.suspicion = Some(incident));
+        self.edit_health(name, |it| it.suspicion = Some(incident));
         Outcome::Audited(
             Answer::Done,
             cut(&format!(
-                "job {job} found damage in repository {name}: {damage}"
+                "{finder} found damage in repository {name}: {damage}"
             )),
         )
     }

@@ -1,0 +1,98 @@
+//! A backup's files are missing or damaged, or a backup lacks a volume.
+
+use super::store::*;
+use crate::processes::far::steps::{refused, run};
+use crate::processes::rounds::{DEMO, SOON};
+use std::fs;
+use tests::cluster::{Cluster, Options};
+use tests::{Node, patience::wait_until};
+
+/// With two backups of different data. Also returns the id of the newer one.
+fn backed_up() -> (Cluster, Store, String) {
+    let (cluster, store) = (
+        Cluster::start(&Options::with_volume(4 * MIB as u64)),
+        Store::start(),
+    );
+    store.add_to(&cluster);
+    let [_, newer] = [1, 2].map(|seed| {
+        write(&cluster, Node::A1, DEMO, (0, 4 * MIB), seed);
+        back_up(&cluster, &[DEMO]).id
+    });
+    (cluster, store, newer)
+}
+
+fn path(store: &Store, folder: &str, id: &str) -> String {
+    store.file(&format!("s3/bucket/isthmus/{folder}/{id}"))
+}
+
+#[test]
+fn a_restore_and_the_status_say_that_the_newest_backup_is_missing() {
+    let (cluster, store, id) = backed_up();
+    fs::remove_file(path(&store, "snapshots", &id)).unwrap();
+    let said = cluster.domain_ctl(&restore(DEMO, &["--in-place"]));
+    wait_until("the status warns", SOON, || {
+        backups(&cluster);
+        cluster
+            .domain_ctl(&["status"])
+            .out
+            .contains("is missing")
+            .then_some(())
+    });
+    assert_says(&(said.out + &said.complaints), "an older one is used");
+}
+
+#[test]
+fn a_prune_spares_the_newest_backup_without_its_receipt_until_it_is_given_up() {
+    let (cluster, store, id) = backed_up();
+    for folder in ["snapshots", "isthmus/receipts"] {
+        fs::remove_file(path(&store, folder, &id)).unwrap();
+    }
+    let count = store.packs().len();
+    for _ in 0..2 {
+        run(&cluster, "prune repository offsite");
+        assert_eq!(store.packs().len(), count);
+    }
+    run(&cluster, "delete backup missing --repository offsite");
+    run(&cluster, "prune repository offsite");
+    assert!(store.packs().len() < count);
+    store.restic(&["check", "--read-data"]);
+}
+
+#[test]
+fn a_backup_whose_file_is_damaged_can_be_deleted() {
+    let (cluster, store, id) = backed_up();
+    fs::write(path(&store, "snapshots", &id), "rotten").unwrap();
+    assert_says(&refused(&cluster, "check repository offsite"), &id);
+    assert!(
+        !refused(
+            &cluster,
+            "restore volumes --all --in-place --repository offsite"
+        )
+        .contains("--skip-existing")
+    );
+    run(
+        &cluster,
+        &format!("delete backup {id} --repository offsite"),
+    );
+    run(&cluster, "prune repository offsite");
+    run(&cluster, "check repository offsite");
+}
+
+#[test]
+fn a_scheduled_backup_names_the_volume_that_was_being_restored() {
+    let (cluster, _store, _) = backed_up();
+    run(&cluster, "create volume wal --size 1MiB");
+    write(&cluster, Node::A1, DEMO, (0, 4 * MIB), 3);
+    cluster.done(&restore(
+        DEMO,
+        &["--in-place", "--limit", "128KiB/s", "--no-wait"],
+    ));
+    run(
+        &cluster,
+        "create schedule often --repository offsite --every 3s --keep 9 --volume demo --volume wal",
+    );
+    let first = wait_until("the schedule has run", SOON, || {
+        backups(&cluster).into_iter().find(|it| it.set.is_some())
+    });
+    assert_eq!(first.left_out, [DEMO]);
+}
