@@ -183,6 +183,9 @@ pub enum Failover {
         /// A point's number or snapshot, or the newest point up to a time: 14:59:57 or '2027-01-31 17:00' (UTC), or 6h (ago); `present` keeps the volumes as they are
         #[arg(long, value_name = "POINT")]
         to_point: Option<String>,
+        /// Fail over even if the point has bad blocks; those that have to be restored are filled with zeroes
+        #[arg(long)]
+        accept_damage: bool,
         /// How.
         #[command(flatten)]
         manner: RoleManner,

@@ -174,7 +174,7 @@ pub fn sync(client: &Client, what: Synchronize) -> Result<(), Failure> {
     let end = following::follow(client, &name, "sync", timeout, |it, _| match it.role {
         // The peer's newer points do not hold this cluster's writes.
         ProtectionRole::Superseded => Step::Failed("the peer has failed over"),
-        _ if it.far_point.is_some_and(|it| it.number >= number) => Step::Done,
+        _ if it.has_delivered(number) => Step::Done,
         _ => Step::At("Syncing"),
     })?;
     // Volumes may have been left out of the point.

@@ -210,10 +210,12 @@ fn a_relocation_is_followed_to_its_end_from_either_side() {
 #[test]
 fn a_sync_succeeds_only_once_its_own_point_has_arrived() {
     let arrived = json!({"number": 43, "at_ms": 1});
+    let points = json!([{"number": 43, "at_ms": 1, "snapshot": "shop-43", "volumes": 1}]);
     let problems = json!([{"critical": false, "reason": "the far disk is full", "next": ""}]);
     for (then, timeout, code, words) in [
+        (json!({"far_point": arrived}), "1s", 1, "is still running"),
         (
-            json!({"far_point": arrived}),
+            json!({"far_point": arrived, "points": points}),
             "5m",
             0,
             "synced successfully",

@@ -268,6 +268,13 @@ fn add_restore(
     let name = &volume.name;
     let explain = format!("domain-ctl explain volume {name}");
     (job.reason, job.next) = match obstacle {
+        Some(restore::Obstacle::Silent(node)) => (
+            format!(
+                "volume {name} waits for {}, which does not answer",
+                facts.node_name(node)
+            ),
+            explain,
+        ),
         Some(restore::Obstacle::NoSpace(node)) => {
             let node = facts.node_name(node);
             (

@@ -261,6 +261,9 @@ pub struct FailOverProtection {
     /// The number of the point to go back to. By default the newest usable one. With 0, and by default at a superseded source, the
     /// volumes keep their present content.
     pub point: Option<u64>,
+    /// Write zeroes where a block has to be restored from the point, and is bad there. Otherwise that fails the failover. Needs level 4.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub accept_damage: bool,
     /// Only say what would happen.
     pub dry_run: bool,
     /// The reason to record in the audit trail; at most 512 bytes.
@@ -362,4 +365,19 @@ pub struct VerifiedPart {
     pub total_bytes: u64,
     /// Where to go on; null at the end.
     pub next: Option<VerifyCursor>,
+}
+
+impl Protection {
+    /// Whether the receiver has this cluster's point with that number, or a later one. The number alone does not show it, because a source
+    /// that was rolled back uses its numbers again.
+    #[must_use]
+    pub fn has_delivered(&self, number: u64) -> bool {
+        self.far_point.is_some_and(|far| {
+            far.number >= number
+                && self
+                    .points
+                    .iter()
+                    .any(|it| (it.number, it.at_ms) == (far.number, far.at_ms))
+        })
+    }
 }

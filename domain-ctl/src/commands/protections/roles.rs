@@ -24,12 +24,14 @@ pub fn fail_over(client: &Client, what: Failover) -> Result<(), Failure> {
     let Failover::Protection {
         name,
         to_point,
+        accept_damage,
         manner,
     } = what;
     let mut wanted = FailOverProtection {
         point: to_point
             .map(|it| point_number(client, &name, &it))
             .transpose()?,
+        accept_damage,
         dry_run: true,
         reason: manner.job.reason.clone(),
     };
@@ -81,7 +83,7 @@ pub fn reverse(
     };
     let plan = client.call(&endpoints::reverse_protection(&name, &wanted))?;
     let diverged = match plan.diverged_bytes {
-        Some(0) => "none".to_owned(),
+        Some(0) => "none, by a count that can be some seconds old".to_owned(),
         bytes => {
             bytes.map_or("unknown".to_owned(), size::format) + "; they will be kept as a snapshot"
         }
@@ -169,6 +171,12 @@ pub fn relocate(client: &Client, wanted: &protections::RelocateProtection) -> Re
     };
     let judge = |it: &Protection, _| relocation_step(it, takes_over);
     let end = following::follow(client, name, "relocation", patience, judge)?;
+    if end.role == before.role {
+        // Nothing had to move, so nothing has shown that the source works.
+        for problem in &end.problems {
+            output::complain(&format!("Warning: {}", problem.reason));
+        }
+    }
     output::print(&end, |it| {
         let source = match takes_over {
             true => "this cluster",

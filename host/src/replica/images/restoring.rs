@@ -45,6 +45,8 @@ pub(super) struct Restoring {
     retries: u8,
     /// Why the way back has left some blocks out.
     skipped: Option<String>,
+    /// Whether a failover has written zeroes for a bad block.
+    has_zeroed: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -340,8 +342,10 @@ impl<R> Replica<R> {
         };
         let restoring = &mut self.images.restoring;
         let is_going_back = restoring.wanted.is_some_and(|it| it.to == it.before);
+        let is_beyond_retries =
+            restoring.retries == RETRIES_MAX || restoring.skipped.is_some() || restoring.has_zeroed;
         let may_skip =
-            is_going_back && (restoring.retries == RETRIES_MAX || restoring.skipped.is_some());
+            is_beyond_retries && (is_going_back || context.catalog.accepts_damage(self.volume));
         let Some(run) = restoring.run.as_mut().filter(|run| run.number == number) else {
             return;
         };
@@ -355,15 +359,25 @@ impl<R> Replica<R> {
                 run.stage = Stage::Writing;
                 return;
             }
-            // There is no further way back, so a bad block must cost only that block (I18).
+            // On the way back, or if the operator has accepted it, a bad block costs only that block (I18).
             (Ok(StoreEvent::Read { range, bad, .. }), _) if !bad.is_empty() && may_skip => {
                 run.reads -= 1;
                 let good = (range.start..range.end()).filter(|block| !bad.contains(block));
                 run.pieces
                     .extend(good.map(|block| BlockRange::new(block, 1)));
                 run.pieces.make_contiguous().sort_by_key(|it| it.start);
-                restoring.skipped =
-                    bad_block.map(|why| format!("all but its bad blocks went back; {why}"));
+                if is_going_back {
+                    restoring.skipped =
+                        bad_block.map(|why| format!("all but its bad blocks went back; {why}"));
+                } else {
+                    restoring.has_zeroed = true;
+                    // As data, because the way back must find no cleared block in this pass.
+                    for block in bad {
+                        let (offset, data) =
+                            (block * BLOCK_BYTES, vec![0; BLOCK_BYTES as usize].into());
+                        self.submit_own(context, ClientRequest::Write { offset, data });
+                    }
+                }
                 return self.works.wake();
             }
             (Ok(StoreEvent::Read { bad, .. }), _) if !bad.is_empty() => {

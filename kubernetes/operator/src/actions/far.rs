@@ -159,6 +159,7 @@ async fn go_back(job: &Job<'_>, protection: &Protection, number: Option<i64>) ->
 
 async fn fail_over(job: &Job<'_>, name: &str, point: Option<u64>) -> Result<(), Error> {
     let wish = FailOverProtection {
+        accept_damage: false,
         point,
         dry_run: false,
         reason: job.cause(),
@@ -275,7 +276,7 @@ pub async fn follow(job: &Job<'_>, far: &FarProgress) -> Result<(), Error> {
                     Err(Error::Refused(why)) => return Ok(vec![why]),
                     begun => begun?.number,
                 };
-                if now.far_point.is_some_and(|it| it.number >= number) {
+                if now.has_delivered(number) {
                     return Ok(Vec::new());
                 }
             }

@@ -120,6 +120,16 @@ impl Catalog {
             C::KeepBefore { job, fence } => self.keep_before(name, (*job, *fence)),
             C::Counted { job, fence, bytes } => self.count_transfer(name, (*job, *fence), *bytes),
             C::FailOver { point, turn } => self.fail_over(name, *point, *turn, at_ms),
+            C::FailOverWithDamage { point, turn } => {
+                let outcome = self.fail_over(name, *point, *turn, at_ms)?;
+                self.edit_protection(name, |it| it.details.damage_accepted_in = Some(*turn));
+                Ok(match outcome {
+                    Outcome::Audited(answer, what) => {
+                        Outcome::Audited(answer, format!("{what}, with zeroes for bad blocks"))
+                    }
+                    other => other,
+                })
+            }
             C::Relocate(request) => self.relocate_protection(name, *request, at_ms),
             C::Demote(request) => self.demote(name, *request, at_ms),
             C::CancelRelocation => self.cancel_relocation(name, at_ms),

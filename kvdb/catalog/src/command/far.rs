@@ -31,7 +31,11 @@ impl FarCommand {
             | FarCommand::Peer(_, PeerCommand::HeardInDetail(..))
             | FarCommand::Protection(
                 _,
-                C::ReceiveInDetail(..) | C::Inspected { .. } | C::Prune(_) | C::Suspend(_),
+                C::ReceiveInDetail(..)
+                | C::Inspected { .. }
+                | C::Prune(_)
+                | C::Suspend(_)
+                | C::FailOverWithDamage { .. },
             ) => Level::FOURTH,
             FarCommand::Invite(..) | FarCommand::Peer(..) | FarCommand::Protection(..) => {
                 Level::THIRD
@@ -131,4 +135,6 @@ pub enum ProtectionCommand {
     Prune(BTreeSet<SnapshotId>),
     /// Suspends it at this end, or resumes it.
     Suspend(bool),
+    /// [`ProtectionCommand::FailOver`], with zeroes for the bad blocks that it has to restore.
+    FailOverWithDamage { point: Option<u64>, turn: u64 },
 }

@@ -28,6 +28,8 @@ pub struct ProtectionDetails {
     pub arrival: Option<Arrival>,
     /// The settings that the source sent last. Only its changes are applied, so changes made here stay.
     pub source_settings: BTreeMap<VolumeId, CopySettings>,
+    /// The turn of the last failover that may write zeroes for bad blocks.
+    pub damage_accepted_in: Option<u64>,
 }
 
 /// The options that either end can set.

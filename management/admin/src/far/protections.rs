@@ -141,6 +141,13 @@ impl Handler for endpoints::fail_over_protection {
             catalog.protection(&name)?,
             catalog.failover_point(&name, wanted.point)?,
         );
+        if let Some(point) = point {
+            roles::check_replicas(
+                &gather::facts_of_nodes(api.cluster.as_ref()).await,
+                &name,
+                point,
+            )?;
+        }
         if let Some(point) = point.filter(|it| !catalog.holds_point(record, *it)) {
             let error = ApiError::new(format!(
                 "protection {name} can't fail over to point {}",
@@ -158,7 +165,10 @@ impl Handler for endpoints::fail_over_protection {
                 &api,
                 (&call, &wanted.reason),
                 &name,
-                ProtectionCommand::FailOver { point, turn },
+                match wanted.accept_damage {
+                    true => ProtectionCommand::FailOverWithDamage { point, turn },
+                    false => ProtectionCommand::FailOver { point, turn },
+                },
             )
             .await?;
         }
@@ -211,6 +221,7 @@ impl Handler for endpoints::reverse_protection {
                 dry_run: self.body.dry_run,
                 ..roles::reverse(&catalog, &name, now_ms())?
             };
+            roles::check_readers(&gather::facts_of_nodes(api.cluster.as_ref()).await, &name)?;
             let counted = timeout(COUNT_WITHIN, diverged_bytes(api.cluster.as_ref(), &name));
             change.diverged_bytes = counted.await.ok().flatten();
         }

@@ -1,11 +1,12 @@
 //! Plans failovers, relocations and reverses.
 
 use super::view;
+use crate::facts::Facts;
 use crate::rejection::Rejection;
 use crate::streams::image_bytes;
 use isthmus_api::{ApiError, RoleChange};
 use isthmus_catalog::{
-    Catalog, Level, Membership, PointRecord, ProtectionCommand, ProtectionRecord,
+    Catalog, Flaw, Level, Membership, PointRecord, ProtectionCommand, ProtectionRecord,
     RelocationRequest, Role,
 };
 
@@ -51,6 +52,9 @@ pub fn failover(
         change
             .warnings
             .extend(flaws.map(|it| format!("Here, {it}.")));
+        if let Some(Flaw::Damaged(..)) = record.flaw(point) {
+            change.warnings.push("A bad block that has to be restored fails the failover, or with --accept-damage is filled with zeroes.".to_owned());
+        }
         let covered = catalog.volumes_of_point(record, point);
         let lacking = record
             .volumes(Membership::Current)
@@ -68,6 +72,76 @@ pub fn failover(
         }
     }
     Ok(change)
+}
+
+/// Refuses a failover to a point that no replica could serve now. The point's recorded flaws are some seconds old.
+///
+/// # Errors
+/// Its volumes were deleted, or one has no in-sync replica that answers.
+pub fn check_replicas(facts: &Facts, name: &str, point: PointRecord) -> Result<(), Rejection> {
+    let catalog = &facts.whole_catalog;
+    let volumes = catalog.volumes_of_point(catalog.protection(name)?, point);
+    let error = ApiError::new(format!(
+        "protection {name} can't fail over to point {}",
+        point.id.number
+    ));
+    if volumes.is_empty() {
+        return Err(Rejection::conflict(
+            error
+                .because("its volumes were deleted")
+                .next("choose another point"),
+        ));
+    }
+    let mut records = volumes.iter().filter_map(|it| catalog.volumes.get(it));
+    match records.find(|it| !it.in_sync.iter().any(|it| facts.answers(it.node))) {
+        Some(silent) => Err(Rejection::conflict(
+            error
+                .because(format!(
+                    "no in-sync replica of volume {} answers",
+                    silent.name
+                ))
+                .next("see domain-ctl status"),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a reverse that would delete a point under a reader.
+///
+/// # Errors
+/// That point's name.
+pub fn check_readers(facts: &Facts, name: &str) -> Result<(), Rejection> {
+    let catalog = &facts.whole_catalog;
+    let (common, record) = (catalog.reverse_point(name)?, catalog.protection(name)?);
+    let is_read = |id: u64| {
+        facts
+            .observations
+            .values()
+            .filter_map(|it| it.said())
+            .any(|it| it.snapshots_read.contains(&id))
+    };
+    let is_held = |it: &PointRecord| {
+        catalog.snapshots[&it.snapshot]
+            .holds
+            .keys()
+            .any(|it| it != ProtectionRecord::HOLD_TAG)
+    };
+    let Some(point) = catalog
+        .points(record)
+        .find(|it| it.is_unsent(common) && is_read(it.snapshot.0) && !is_held(it))
+    else {
+        return Ok(());
+    };
+    let snapshot = catalog.snapshot_name(point.snapshot);
+    Err(Rejection::conflict(
+        ApiError::new(format!("protection {name} can't be reversed"))
+            .because(format!(
+                "that deletes snapshot {snapshot}, which a client is reading"
+            ))
+            .next(format!(
+                "close that client, or run domain-ctl hold snapshot {snapshot}"
+            )),
+    ))
 }
 
 /// The command that relocates to the end named `to`, or else to the receiver. None if that end has the role, or is about to take it.

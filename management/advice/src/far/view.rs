@@ -181,7 +181,10 @@ fn receiving_peer(record: &ProtectionRecord) -> Option<&ProtectionState> {
 fn newest_received(catalog: &Catalog, record: &ProtectionRecord) -> Option<PointId> {
     match record.standing.role.has_copies() {
         true => catalog.usable_points(record).next_back().map(|it| it.id),
-        false => receiving_peer(record)?.newest,
+        // The receiver may still have the points of a deleted protection with this name.
+        false => receiving_peer(record)?
+            .newest
+            .filter(|it| it.at_ms >= record.role_since_ms || catalog.point(record, *it).is_some()),
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a one-node cluster says about the far copies that it receives and sends.
 
 mod points;
+mod source;
 
 use isthmus_advice::facts::Facts;
 use isthmus_advice::observation::Observation;
@@ -141,7 +142,18 @@ impl Cluster {
     }
 
     fn hear_source(&mut self, turns: Vec<u64>) {
-        let state = ProtectionState {
+        self.hear(turns, |_| ());
+    }
+
+    fn hear_receiver(&mut self, change: impl FnOnce(&mut ProtectionState)) {
+        self.hear(vec![PROTECTION_ID], |it| {
+            it.standing.role = Role::Receiver;
+            change(it);
+        });
+    }
+
+    fn hear(&mut self, turns: Vec<u64>, change: impl FnOnce(&mut ProtectionState)) {
+        let mut state = ProtectionState {
             id: PROTECTION_ID,
             plan: plan(),
             standing: Standing {
@@ -159,6 +171,7 @@ impl Cluster {
             answer: None,
             problem: None,
         };
+        change(&mut state);
         let said = Announcement {
             protections: [("shop".to_owned(), state)].into(),
             ..Announcement::default()

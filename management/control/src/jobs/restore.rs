@@ -2,7 +2,7 @@
 
 use super::survey::Survey;
 use crate::report::{Progress, Reports, can_serve, replica};
-use isthmus_catalog::{Catalog, JobRecord, JobStage, VolumeRecord};
+use isthmus_catalog::{Catalog, JobRecord, JobStage, OnPeerLoss, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
 
 /// Why a restore can't continue.
@@ -12,6 +12,8 @@ pub enum Obstacle {
     Unserved,
     /// This member refuses writes for lack of space.
     NoSpace(NodeId),
+    /// This member does not answer, and the volume's policy makes writes wait for it.
+    Silent(NodeId),
 }
 
 /// The first volume of a running restore that can't continue, and why.
@@ -41,8 +43,13 @@ fn obstacle_of(
         |node: &NodeId| replica(reports, *node, id).is_some_and(|it| it.is_short_of_space);
     if let Some(node) = members().find(is_full) {
         Some(Obstacle::NoSpace(node))
+    } else if !is_served || catalog.is_unproven(id) {
+        Some(Obstacle::Unserved)
     } else {
-        (!is_served || catalog.is_unproven(id)).then_some(Obstacle::Unserved)
+        let silent = members().find(|it| !reports.contains_key(it));
+        silent
+            .filter(|_| volume.policy.on_peer_loss == OnPeerLoss::Suspend)
+            .map(Obstacle::Silent)
     }
 }
 

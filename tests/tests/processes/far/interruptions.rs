@@ -142,3 +142,30 @@ fn points_and_roles_go_both_ways_while_only_one_cluster_can_connect() {
     run(far, "set peer near --limit none");
     assert_eq!(until_problem(far, "unreachable").far_point, last);
 }
+
+#[test]
+fn the_source_hears_that_a_transfer_waits_for_a_frozen_copy() {
+    let mut pair = Pair::start(&Options::with_volume(4 * MIB as u64));
+    run(&pair.near, "set volume demo --on-peer-loss suspend");
+    protect(&pair, "--volume demo");
+    sync(&pair.near, &pair.far);
+    run(&pair.far, "set peer near --limit 256KiB/s");
+    write(&pair.near, Node::A1, DEMO, (0, 4 * MIB), 1);
+    run(&pair.near, "sync protection shop");
+    until(&pair.far, |it| {
+        it.transfer
+            .as_ref()
+            .is_some_and(|it| it.behind_bytes.is_some())
+    });
+    let is_primary = pair.far.volume(DEMO).unwrap().primary.as_deref() == Some(Node::B1.name());
+    pair.far.kill(if is_primary { Node::A1 } else { Node::B1 });
+    until_problem(&pair.near, "its transfer is blocked");
+    wait_until("the job names the cause", SOON, || {
+        pair.far
+            .domain_ctl_at(Node::W1, &["get", "jobs", "-o", "json"])
+            .out
+            .contains("volume demo waits for")
+            .then_some(())
+    });
+    refused(&pair.near, "relocate protection shop --to far");
+}

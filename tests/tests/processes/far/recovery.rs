@@ -33,8 +33,8 @@ fn a_reinstalled_source_overwrites_nothing_and_gets_its_volumes_back() {
     assert_eq!(content(near, Node::A1, DEMO), data);
 }
 
-#[test]
-fn a_block_that_is_bad_on_all_replicas_of_the_receiver_is_fetched_again() {
+/// The receiver is suspended. Its first point has a bad block at 1 MiB, on all replicas. With `is_overwritten`, a second point has other data.
+fn with_bad_block(is_overwritten: bool) -> (Pair, Protection) {
     const PATTERN: [u8; 4096] = [0x5a; _];
     let mut pair = Pair::start(&Options::with_volume(4 * MIB as u64));
     write(&pair.near, Node::A1, DEMO, (0, 4 * MIB), 1);
@@ -43,6 +43,10 @@ fn a_block_that_is_bad_on_all_replicas_of_the_receiver_is_fetched_again() {
     session.close();
     protect(&pair, "--volume demo");
     let before = sync(&pair.near, &pair.far);
+    if is_overwritten {
+        write(&pair.near, Node::A1, DEMO, (0, 4 * MIB), 2);
+        sync(&pair.near, &pair.far);
+    }
 
     run(&pair.far, "suspend protection shop");
     for node in Node::DATA {
@@ -60,8 +64,49 @@ fn a_block_that_is_bad_on_all_replicas_of_the_receiver_is_fetched_again() {
     for node in Node::DATA {
         pair.far.start_node(node);
     }
+    pair.far.until_in_sync(SOON);
+    (pair, before)
+}
+
+#[test]
+fn a_failover_writes_zeroes_for_a_bad_block_only_if_that_is_accepted() {
+    let (Pair { near, far }, before) = &with_bad_block(true);
+    let line = format!(
+        "failover protection shop --yes --to-point {}",
+        before.points.last().unwrap().number
+    );
+    write(near, Node::A1, DEMO, (0, 4 * MIB), 1);
+    let mut session = tests::verify::open(&near.nbd(Node::A1), DEMO, SOON);
+    session.write(MIB as u64, &[0; 4096]).unwrap();
+    session.close();
+    let expected = content(near, Node::A1, DEMO);
+
+    assert_says(&refused(far, &line), "is bad on");
+    run(far, &format!("{line} --accept-damage"));
+    assert_eq!(content(far, Node::A1, DEMO), expected);
+}
+
+#[test]
+fn a_failover_is_refused_while_no_replica_of_its_point_answers() {
+    let mut pair = Pair::start(&Options::with_volume(MIB as u64));
+    pair.far.stop_node(Node::B1);
+    protect(&pair, "--volume demo");
+    sync(&pair.near, &pair.far);
+    pair.far.kill(Node::A1);
+    pair.far.start_node(Node::B1);
+    wait_until("it is refused for that reason", SOON, || {
+        let said = pair
+            .far
+            .domain_ctl_at(Node::B1, &["failover", "protection", NAME, "--yes"]);
+        assert_ne!(said.code, Some(0));
+        said.complaints.contains("no in-sync replica").then_some(())
+    });
+}
+
+#[test]
+fn a_block_that_is_bad_on_all_replicas_of_the_receiver_is_fetched_again() {
+    let (pair, before) = with_bad_block(false);
     let Pair { near, far } = &pair;
-    far.until_in_sync(SOON);
     far.until_done(&["scrub", "volume", DEMO], SOON);
     for end in [far, near] {
         assert_eq!(until_problem(end, "has a bad block").rpo_ms, None);

@@ -130,3 +130,33 @@ fn a_database_starts_in_the_far_region_with_every_commit_before_the_point_and_co
     let _disks = mount(&near, &home, &clones, ["a1"; 2], false);
     assert!(Server::recover(&home).checked_commits() >= answered.count());
 }
+
+#[test]
+fn a_reverse_deletes_no_point_under_a_reader() {
+    let pair = Pair::start(&Options::with_volume(4 * MIB as u64));
+    let Pair { near, far } = &pair;
+    protect(&pair, "--volume demo");
+    let sent = sync(near, far).points.pop().unwrap().number;
+    run(far, "set peer near --limit 128KiB/s");
+    write(near, Node::A1, DEMO, (0, 4 * MIB), 1);
+    run(near, "sync protection shop");
+    let unsent = until(near, |it| it.points.iter().any(|it| it.number > sent))
+        .points
+        .pop()
+        .unwrap()
+        .snapshot;
+    run(far, "failover protection shop --yes");
+    until(near, |it| it.role == Role::Superseded);
+
+    let mut reader = tests::verify::open(&near.nbd(Node::A1), &format!("{DEMO}@{unsent}"), SOON);
+    wait_until("the reader is known", SOON, || {
+        near.domain_ctl(&["reverse", "protection", NAME, "--dry-run"])
+            .complaints
+            .contains("a client is reading")
+            .then_some(())
+    });
+    refused(near, "reverse protection shop --yes");
+    run(near, &format!("hold snapshot {unsent}"));
+    run(near, "reverse protection shop --yes");
+    reader.read(0, &mut [0; 4096]).unwrap();
+}

@@ -34,6 +34,37 @@ fn settings_follow_a_volume_and_a_relocation_to_one_end_can_be_repeated() {
     assert_eq!(Vec::from_iter(copy.labels.keys()), ["app", "tier"]);
     assert_eq!(copy.on_peer_loss, isthmus_api::OnPeerLoss::Suspend);
     assert_eq!((plan.keep_daily, plan.keep_monthly), (Some(7), Some(12)));
+
+    until_roles(far, near);
+    run(near, "label volume demo place=near");
+    sync(far, near);
+    assert_eq!(
+        Vec::from_iter(near.volume(DEMO).unwrap().labels.keys()),
+        ["app", "place", "tier"]
+    );
+    run(near, "suspend protection shop");
+    assert_says(
+        &near
+            .domain_ctl(&["relocate", "protection", NAME, "--to", "far"])
+            .complaints,
+        "suspended",
+    );
+}
+
+#[test]
+fn keep_rules_that_are_set_after_a_failover_reach_the_old_source() {
+    let pair = Pair::start(&Options::with_volume(MIB as u64));
+    let Pair { near, far } = &pair;
+    protect(&pair, "--volume demo");
+    sync(near, far);
+    run(far, "failover protection shop --yes");
+    run(far, "set protection shop --keep-daily 7");
+    // This shows when the old source has heard the options.
+    run(far, "suspend protection shop");
+    until(near, |it| it.role == Role::Superseded && it.suspended);
+    run(far, "resume protection shop");
+    run(near, "reverse protection shop --yes");
+    assert_eq!(sync(far, near).plan.keep_daily, Some(7));
 }
 
 #[test]

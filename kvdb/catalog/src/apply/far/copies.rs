@@ -3,7 +3,9 @@
 use crate::answer::Refusal;
 use crate::apply::Outcome;
 use crate::command::Cause;
-use crate::record::{Arrival, Catalog, CopySettings, Intake, IntakePlan, VolumeIdentity};
+use crate::record::{
+    Arrival, Catalog, CopySettings, Intake, IntakePlan, VolumeIdentity, VolumeRecord,
+};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
@@ -66,21 +68,28 @@ impl Catalog {
         self.give_names_back(name);
     }
 
+    /// This end becomes the receiver. The source's settings replace the present ones, but not those that are changed here from now on.
+    pub(super) fn remember_settings(&mut self, name: &str) {
+        let Some(record) = self.far.protections.get_mut(name) else {
+            return;
+        };
+        for id in record.members.keys() {
+            if let Some(volume) = self.volumes.get(id) {
+                record
+                    .details
+                    .source_settings
+                    .entry(*id)
+                    .or_insert_with(|| settings_of(volume));
+            }
+        }
+    }
+
     /// Applies the source's changes since `earlier`. Without that, the copy gets all of the source's settings.
     fn follow_settings(&mut self, id: VolumeId, earlier: Option<CopySettings>, new: CopySettings) {
         let Some(volume) = self.volumes.get(&id) else {
             return;
         };
-        let old = earlier.unwrap_or_else(|| {
-            // The source can't name a domain that only this cluster has.
-            let mut policy = volume.policy.clone();
-            policy.preferred_domain = None;
-            CopySettings {
-                labels: volume.labels.clone(),
-                policy,
-                io_limits: None,
-            }
-        });
+        let old = earlier.unwrap_or_else(|| settings_of(volume));
         let mut labels = volume.labels.clone();
         labels.retain(|key, _| new.labels.contains_key(key) || !old.labels.contains_key(key));
         labels.extend(
@@ -116,4 +125,15 @@ impl Catalog {
 
 fn changed<T: PartialEq>(old: T, new: T) -> Option<T> {
     (old != new).then_some(new)
+}
+
+fn settings_of(volume: &VolumeRecord) -> CopySettings {
+    // The source can't name a domain that only this cluster has.
+    let mut policy = volume.policy.clone();
+    policy.preferred_domain = None;
+    CopySettings {
+        labels: volume.labels.clone(),
+        policy,
+        io_limits: Some(volume.io_limits),
+    }
 }

@@ -56,6 +56,16 @@ impl Catalog {
             && self.has_whole_volumes(record)
     }
 
+    /// Whether the volume is being failed over, and the operator has accepted zeroes for the point's bad blocks.
+    #[must_use]
+    pub fn accepts_damage(&self, id: VolumeId) -> bool {
+        self.protection_of(id)
+            .is_some_and(|(_, it)| match it.standing.role {
+                Role::FailingOver { turn, .. } => it.details.damage_accepted_in == Some(turn),
+                _ => false,
+            })
+    }
+
     /// Whether it has volumes apart from those of a running first transfer, and none is half restored.
     fn has_whole_volumes(&self, record: &ProtectionRecord) -> bool {
         let is_new = |id: &VolumeId| {
@@ -94,6 +104,9 @@ impl Catalog {
         };
         let Some(point) = point else {
             return match number {
+                Some(ProtectionRecord::PRESENT_CONTENT) if self.level >= Level::FOURTH => {
+                    Err("its volumes are not whole: choose a point".to_owned())
+                }
                 Some(_) => Err(format!(
                     "this cluster does not have that point: see domain-ctl describe protection {name}"
                 )),
@@ -167,10 +180,20 @@ impl Catalog {
                 Some(it.end.clone()?.outcome)
             })?;
             let is_own = record.kept_snapshot.as_ref() != Some(&before);
+            let is_damaged = matches!(
+                failing_over.and_then(|it| record.flaw(it.0?)),
+                Some(Flaw::Damaged(..))
+            );
             self.edit_protection(name, |it| it.restore = None);
             match failing_over {
                 Some((Some(point), turn)) if is_own && outcome == JobOutcome::Succeeded => {
                     return Some(self.finish_failover(name, point, &before, turn, cause.at_ms));
+                }
+                Some(_) if is_own && is_damaged => {
+                    let why = format!(
+                        "its point has a bad block, so choose another, or add --accept-damage; its restore {outcome}"
+                    );
+                    return Some(self.abandon_failover(name, &why));
                 }
                 Some(_) if is_own => {
                     return Some(self.abandon_failover(name, &format!("its restore {outcome}")));

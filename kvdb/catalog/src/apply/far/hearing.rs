@@ -319,10 +319,15 @@ impl ProtectionRecord {
         details.peer_installation = installation.or(details.peer_installation);
         let earlier =
             std::mem::replace(&mut details.peer_options, options.copied()).unwrap_or_default();
-        if let Some(options) = options
+        if self.standing.role != Role::Receiver {
+            // The peer's changes take effect once this end receives.
+            details
+                .peer_options
+                .iter_mut()
+                .for_each(|it| it.keep = earlier.keep);
+        } else if let Some(options) = options
             && options.keep != earlier.keep
             && options.keep.total() <= ProtectionRecord::KEPT_MAX.into()
-            && self.standing.role == Role::Receiver
         {
             details.options.keep = options.keep;
         }

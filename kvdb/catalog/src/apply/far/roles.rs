@@ -235,9 +235,7 @@ impl Catalog {
             },
             cause.at_ms,
         );
-        let is_unsent = |it: &PointRecord| {
-            it.received_ms.is_none() && common.is_none_or(|common| it.id > common.id)
-        };
+        let is_unsent = |it: &PointRecord| it.is_unsent(common);
         record
             .points
             .iter()
@@ -298,6 +296,12 @@ impl Catalog {
             self.stop_cutting(name);
         }
         let (next_volume, has_details) = (VolumeId(self.next_volume), self.level >= Level::FOURTH);
+        let is_new_role = self
+            .protection(name)
+            .is_ok_and(|it| it.standing.role != standing.role);
+        if has_details && is_new_role && standing.role == Role::Receiver {
+            self.remember_settings(name);
+        }
         self.edit_protection(name, |it| {
             if !it.standing.role.sends() && standing.role.sends() {
                 it.first_new_volume = next_volume;
@@ -320,5 +324,13 @@ impl Catalog {
             it.standing = standing;
         });
         self.close_or_open(name);
+    }
+}
+
+impl PointRecord {
+    /// Whether it was cut here after the last `common` point. A reverse deletes such points.
+    #[must_use]
+    pub fn is_unsent(&self, common: Option<PointRecord>) -> bool {
+        self.received_ms.is_none() && common.is_none_or(|common| self.id > common.id)
     }
 }

@@ -221,3 +221,17 @@ fn a_seed_is_not_older_than_its_original() {
     assert!(is_seed(&catalog, NOW_MS));
     assert!(!is_seed(&catalog, NOW_MS + 5_000), "reinstalled");
 }
+
+#[test]
+fn a_failover_to_a_point_without_volumes_is_refused_beforehand() {
+    let mut cluster = Cluster {
+        catalog: upgraded_receiver(),
+        requests: 0,
+    };
+    let record = &mut cluster.catalog.far.protections["shop"];
+    record.members.clear();
+    let point = record.points[0];
+    let refusal =
+        isthmus_advice::far::roles::check_replicas(&cluster.facts(), "shop", point).unwrap_err();
+    assert_eq!(refusal.error.next, "choose another point");
+}
