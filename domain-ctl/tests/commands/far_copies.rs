@@ -152,6 +152,13 @@ fn a_reverse_asks_unless_nothing_has_diverged() {
             ),
         ]);
         expect_words(&run(&api, "reverse protection logs"), code, words);
+        if diverged == 0 {
+            expect_words(
+                &run(&api, "reverse protection logs --dry-run"),
+                0,
+                "some seconds old",
+            );
+        }
     }
 }
 

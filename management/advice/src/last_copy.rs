@@ -92,9 +92,15 @@ pub fn missing_snapshot(facts: &Facts, node: NodeId, volume: VolumeId) -> Option
     let received_ms = points
         .find(|it| it.snapshot == id)
         .and_then(|it| it.received_ms);
+    // So has a far copy's snapshot before a transfer.
+    let record = facts.catalog.volumes.get(&volume)?;
+    let restore = record
+        .restore
+        .or(record.last_restore.as_ref().map(|it| it.restore));
+    let begun_ms = restore.filter(|it| it.before == id).map(|it| it.since_ms);
     let is_due = facts
         .now_ms
-        .abs_diff(received_ms.unwrap_or(snapshot.created_ms))
+        .abs_diff(received_ms.or(begun_ms).unwrap_or(snapshot.created_ms))
         >= SNAPSHOT_GRACE_MS;
     (is_due && !snapshot.is_deleted && is_member(facts, node, volume)).then_some(&snapshot.name)
 }

@@ -19,8 +19,10 @@ use std::collections::BTreeSet;
 pub(super) enum Taker<'a> {
     Operator,
     Schedule(&'a str),
-    /// The only one that may take a half-restored volume.
+    /// A restore, before it writes. It may take a half-restored volume.
     Restore,
+    /// A restore from outside, once it has written everything.
+    FinishedIntake,
 }
 
 impl Catalog {
@@ -57,14 +59,14 @@ impl Catalog {
         let record = SnapshotRecord {
             name: name.to_owned(),
             created_ms: match taker {
-                Taker::Operator | Taker::Schedule(_) => self.data_time_ms(volumes, at_ms),
-                Taker::Restore => at_ms,
+                Taker::FinishedIntake => at_ms,
+                _ => self.data_time_ms(volumes, at_ms),
             },
             state: SnapshotState::Cutting { attempt: 0 },
             members: (volumes.iter().map(|id| (*id, SnapshotMember::default()))).collect(),
             schedule: match taker {
                 Taker::Schedule(name) => Some(name.to_owned()),
-                Taker::Operator | Taker::Restore => None,
+                _ => None,
             },
             is_deleted: false,
             holds: [].into(),
@@ -94,7 +96,7 @@ impl Catalog {
             if self.is_unproven(*id) {
                 return Err(Refusal::Unproven(volume.name.clone()));
             }
-            if taker != Taker::Restore {
+            if matches!(taker, Taker::Operator | Taker::Schedule(_)) {
                 self.check_not_restoring(volume)?;
             }
             if self.snapshots.image_count(*id) >= Catalog::VOLUME_SNAPSHOTS_MAX {

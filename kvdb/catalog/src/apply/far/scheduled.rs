@@ -4,7 +4,9 @@
 use crate::answer::Refusal;
 use crate::command::Cause;
 use crate::level::Level;
-use crate::record::{Catalog, Membership, PointRecord, Role, SnapshotRecord, WorkOwner};
+use crate::record::{
+    Catalog, Flaw, Membership, PointRecord, ProtectionRecord, Role, SnapshotRecord, WorkOwner,
+};
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,15 +18,36 @@ impl Catalog {
     /// The newest usable point of a far copy.
     #[must_use]
     pub fn point_of_copy(&self, id: VolumeId) -> Option<PointRecord> {
+        self.usable_points(self.protection_of_copy(id)?)
+            .rfind(|it| self.covers(*it, id))
+    }
+
+    fn protection_of_copy(&self, id: VolumeId) -> Option<&ProtectionRecord> {
         self.volumes
             .get(&id)
             .filter(|it| it.is_standby && self.level >= Level::FOURTH)?;
         let (_, record) = self.protection_of(id)?;
         let is_copy =
             record.standing.role.has_copies() || record.members[&id] == Membership::Former;
-        self.usable_points(record)
-            .rfind(|it| self.covers(*it, id))
-            .filter(|_| is_copy && !Mutation::DateCopiesAsNew.is_on())
+        (is_copy && !Mutation::DateCopiesAsNew.is_on()).then_some(record)
+    }
+
+    /// A time that is not after a far copy's data. If no point tells, it is that of the copy's creation.
+    fn copy_time_ms(&self, id: VolumeId) -> Option<u64> {
+        let record = self.protection_of_copy(id)?;
+        if record.has_own_writes
+            && record.kept_snapshot.is_none()
+            && record.members[&id] == Membership::Current
+        {
+            // It may hold writes that no point has.
+            return Some(record.role_since_ms);
+        }
+        let is_present =
+            |it: &PointRecord| matches!(record.flaw(*it), None | Some(Flaw::Damaged(..)));
+        let point = self
+            .points(record)
+            .rfind(|it| is_present(it) && self.covers(*it, id));
+        Some(point.map_or(self.volumes[&id].created_ms, |it| self.point_time_ms(it)))
     }
 
     /// The same, if all these volumes have the same one.
@@ -53,12 +76,11 @@ impl Catalog {
 
     /// The time of a snapshot of these volumes that is taken now: no later than the data of any copy among them.
     pub(in crate::apply) fn data_time_ms(&self, volumes: &BTreeSet<VolumeId>, at_ms: u64) -> u64 {
-        let points = volumes.iter().filter_map(|it| self.point_of_copy(*it));
+        let copies = volumes.iter().filter_map(|it| self.copy_time_ms(*it));
         // A source that has learned of a failover has taken no writes since.
         let superseded = (volumes.iter().filter_map(|it| self.protection_of(*it)))
             .filter(|(_, it)| it.standing.role == Role::Superseded && self.level >= Level::FOURTH);
-        points
-            .map(|it| self.point_time_ms(it))
+        copies
             .chain(superseded.map(|(_, it)| it.role_since_ms))
             .fold(at_ms, u64::min)
     }

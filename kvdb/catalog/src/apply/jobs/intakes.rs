@@ -284,7 +284,7 @@ impl Catalog {
             let snapshot = self.begin_snapshot(
                 name,
                 &new.volumes.keys().copied().collect(),
-                Taker::Restore,
+                Taker::FinishedIntake,
                 at_ms,
             )?;
             let provenances =

@@ -165,7 +165,8 @@ fn half_of_a_first_copy_is_no_content_to_fail_over_to() {
     cluster.done(offer(1, 2));
     cluster.begin_point(1);
     cluster.refused(fail_over(None));
-    cluster.refused(fail_over(Some(ProtectionRecord::PRESENT_CONTENT)));
+    let refusal = cluster.refused(fail_over(Some(ProtectionRecord::PRESENT_CONTENT)));
+    assert!(refusal.to_string().contains("not whole"), "{refusal}");
 }
 
 #[test]
@@ -345,4 +346,41 @@ fn a_snapshot_of_a_superseded_source_has_the_time_at_which_its_writes_ended() {
     cluster.requests += 1000;
     let snapshot = cluster.snapshot("late", &[DEMO]);
     assert_eq!(cluster.catalog.snapshots[&snapshot].created_ms, ended_ms);
+}
+
+#[test]
+fn the_snapshot_before_a_transfer_has_the_time_of_the_last_point() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(offer(4, 2));
+    cluster.begin_point(4);
+    let before = cluster.demo().restore.unwrap().before;
+    assert_eq!(
+        cluster.catalog.snapshots[&before].created_ms,
+        point(3).at_ms
+    );
+    cluster.finish_point();
+    assert_eq!(
+        cluster.catalog.snapshots[&cluster.id("p-4")].created_ms,
+        point(4).at_ms
+    );
+}
+
+#[test]
+fn a_snapshot_of_a_copy_without_a_usable_point_is_not_dated_as_new() {
+    for flaw in [Flaw::Damaged(DEMO, 0), Flaw::Missing(DEMO)] {
+        let mut cluster = Cluster::receiver();
+        (1..=3).for_each(|it| cluster.inspect(&format!("p-{it}"), Some(flaw)));
+        cluster.done(Command::Snapshot(SnapshotCommand::Take {
+            name: "own".to_owned(),
+            volumes: [DEMO].into(),
+        }));
+        let expected = match flaw {
+            Flaw::Damaged(..) => point(3).at_ms,
+            _ => cluster.demo().created_ms,
+        };
+        assert_eq!(
+            cluster.catalog.snapshots[&cluster.id("own")].created_ms,
+            expected
+        );
+    }
 }

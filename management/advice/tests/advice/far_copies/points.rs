@@ -3,6 +3,7 @@
 use super::*;
 use isthmus_advice::far::transfer;
 use isthmus_advice::far::wire::{Manifest, VolumeDetails};
+use isthmus_advice::last_copy::missing_snapshot;
 use isthmus_catalog::{
     PointRecord, Provenance, SnapshotMember, SnapshotRecord, SnapshotState, VolumeIdentity,
 };
@@ -234,4 +235,25 @@ fn a_failover_to_a_point_without_volumes_is_refused_beforehand() {
     let refusal =
         isthmus_advice::far::roles::check_replicas(&cluster.facts(), "shop", point).unwrap_err();
     assert_eq!(refusal.error.next, "choose another point");
+}
+
+#[test]
+fn a_replica_gets_time_to_cut_the_snapshot_before_a_transfer_although_its_data_is_old() {
+    let mut cluster = Cluster::receiving();
+    let before = cluster.catalog.volumes[&DB].restore.unwrap().before;
+    let old = SnapshotRecord {
+        created_ms: NOW_MS - HOUR_MS,
+        ..cluster.catalog.snapshots[&before].clone()
+    };
+    cluster.catalog.snapshots.insert(before, old);
+    let mut facts = cluster.facts();
+    let said = &mut facts.observations.get_mut(&NODE).unwrap().runtime;
+    let replica = serde_json::json!({
+        "volume": DB.0, "epoch": [0, 1], "role": "Secondary", "may_serve": false, "committed_seq": 0, "clients": 0,
+        "images": {"missing_snapshot": before.0},
+    });
+    said.as_mut().unwrap().volumes = vec![serde_json::from_value(replica).unwrap()];
+    assert_eq!(missing_snapshot(&facts, NODE, DB), None);
+    facts.now_ms += HOUR_MS;
+    assert!(missing_snapshot(&facts, NODE, DB).is_some());
 }
