@@ -1,6 +1,6 @@
 //! An object store that loses, delays, corrupts and refuses. Both clusters use it for one repository.
 
-use super::plan::{Damage, Folder};
+use super::plan::Damage;
 use super::process::now;
 use crate::clock::wall_ms;
 use crate::timeline::{Recording, Timeline};
@@ -230,12 +230,6 @@ impl ObjectStore for Client {
 
     async fn delete(&self, path: &str) -> Result<(), Error> {
         let deleted = self.request(|state| {
-            // Without its receipt, no prune can tell a hidden backup's packs from garbage.
-            let lacks_receipt =
-                |it: &String| !state.has(&it.replace("snapshots", "isthmus/receipts"));
-            if path.starts_with("data/") && state.hidden.keys().any(lacks_receipt) {
-                state.damage.insert(Damage::Lost(Folder::Data));
-            }
             state.unreadable.remove(path);
             (state.deleted).extend(state.objects.remove_entry(path).map(|it| it.0));
             Ok(())

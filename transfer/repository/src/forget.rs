@@ -5,7 +5,7 @@ use crate::heads::Writer;
 use crate::id::Id;
 use crate::lock::Lock;
 use crate::repository::Repository;
-use crate::{receipts, snapshot};
+use crate::snapshot;
 use serde::de::IgnoredAny;
 use std::collections::BTreeSet;
 
@@ -34,14 +34,12 @@ impl Repository {
         }
     }
 
-    pub(crate) async fn delete_backup(&self, id: &str) -> Result<(), Error> {
+    pub(crate) async fn delete_backup(&self, id: &str, tree: Option<Id>) -> Result<(), Error> {
         // If this stops midway, the backup stays protected.
         self.store
             .delete(&format!("{}/{id}", snapshot::FOLDER))
             .await?;
-        self.store
-            .delete(&format!("{}/{id}", receipts::FOLDER))
-            .await
+        self.give_up(id, tree).await
     }
 
     async fn forget_as(&self, ids: &[String], writer: Option<&Writer>) -> Result<(), Error> {
@@ -86,7 +84,8 @@ impl Repository {
                 }
             }
             for id in ids {
-                self.delete_backup(id).await?;
+                let at = doomed.iter().position(|it| it.id == *id);
+                self.delete_backup(id, at.map(|at| trees[at])).await?;
             }
             self.delete_old_receipts(&present, &trees).await
         };

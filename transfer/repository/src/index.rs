@@ -73,6 +73,17 @@ impl Index {
         Ok(places)
     }
 
+    /// Visits each copy of each tree. It blocks.
+    pub fn for_each_tree(
+        &self,
+        mut visit: impl FnMut(Id) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.table.for_each(|blob| match blob.kind {
+            Kind::Tree => visit(blob.id),
+            Kind::Data => Ok(()),
+        })
+    }
+
     pub fn place_count(&self) -> usize {
         self.table.records
     }

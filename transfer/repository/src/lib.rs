@@ -8,7 +8,7 @@
 //! * Lists that grow with a volume or with the number of blobs are in files, not in memory.
 //!
 //! Reading order: `object`, `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `segments`, `snapshot`);
-//! `lock`, `heads`, `marks`, `receipts`, `staging`; the operations (`listing`, `backup`, `restore`, `files`, `check`, `forget`, `prune`).
+//! `lock`, `heads`, `marks`, `receipts`, `orphans`, `staging`; the operations (`listing`, `backup`, `restore`, `files`, `check`, `forget`, `prune`).
 
 mod access;
 mod backup;
@@ -27,6 +27,7 @@ mod lock;
 mod marks;
 mod meter;
 mod object;
+mod orphans;
 mod pack;
 mod probe;
 mod prune;

@@ -139,6 +139,11 @@ impl Run<'_> {
         .await?;
         let marks = index.marked.iter().filter(|id| !kept.contains(id));
         let mut leftovers = Vec::from_iter(marks.map(|id| (format!("{DAMAGED}/{id}"), 0)));
+        let records = self
+            .repository
+            .needless_deletion_records(&index, &kept)
+            .await?;
+        leftovers.extend(records.into_iter().map(|it| (it, 0)));
         let now_ms = self.lock.confirm().await?;
         for folder in [notes::FOLDER, PROBES, UNFINISHED] {
             let mut old = self.repository.store.list(folder).await?;

@@ -3,13 +3,17 @@
 
 use crate::error::Error;
 use crate::id::Id;
+use crate::index::Index;
+use crate::meter::Meter;
 use crate::repository::Repository;
 use crate::snapshot;
+use crate::tree::reader::Walk;
 use isthmus_mutation::Mutation;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 pub(crate) const FOLDER: &str = "isthmus/receipts";
-/// An object's time here is when a prune first missed the backup with its name.
+/// An object's time here is when a prune first missed the backup, or met the orphan, with its name.
 const MISSED: &str = "isthmus/missed";
 /// `restic forget` leaves receipts too, so they must expire.
 const SPARED_FOR_MS: i64 = 30 * 24 * 3_600_000;
@@ -19,6 +23,19 @@ const UNKNOWN_TREE: Id = Id([0; 32]);
 #[derive(Serialize, Deserialize)]
 struct Receipt {
     tree: Id,
+}
+
+/// A backup whose snapshot file is missing.
+pub(crate) struct Absent {
+    /// Its id, or that of its tree if it has no receipt.
+    name: Id,
+    pub tree: Id,
+}
+
+impl Absent {
+    pub fn is_orphan(&self) -> bool {
+        self.name == self.tree
+    }
 }
 
 impl Repository {
@@ -41,50 +58,101 @@ impl Repository {
     }
 
     /// Lets the next prune delete the data of all missing backups. Returns their number.
-    pub async fn forget_missing(&self) -> Result<usize, Error> {
-        // A receipt is written after its backup, so this order spares one that is being written.
-        let mut absent = self.store.list_ids(FOLDER).await?;
+    pub async fn forget_missing(&self, meter: &Meter) -> Result<usize, Error> {
+        // Trees are written before their backup, and receipts after it. So one that is being written keeps its receipt.
+        let (index, mut absent) = (
+            Index::load(self, meter).await?,
+            self.store.list_ids(FOLDER).await?,
+        );
         let present = self.store.list_ids(snapshot::FOLDER).await?;
         absent.retain(|it| present.binary_search(it).is_err());
         for id in &absent {
-            self.store.delete(&format!("{FOLDER}/{id}")).await?;
+            self.give_up(&id.to_string(), None).await?;
         }
-        Ok(absent.len())
+        let mut walk = Walk::default();
+        walk.add(&Vec::from_iter(
+            self.read_backups("").await?.0.iter().map(|it| it.tree),
+        ))?;
+        let orphans = self.orphans(&index, walk, meter).await?;
+        for &tree in &orphans {
+            self.record_deletion(tree).await?;
+        }
+        Ok(absent.len() + orphans.len())
     }
 
-    /// The root trees of the backups that are not `present`, and are still spared. It needs the exclusive lock.
-    pub(crate) async fn absent_trees(&self, present: &[Id], now_ms: i64) -> Result<Vec<Id>, Error> {
-        let mut absent = self.store.list_ids(FOLDER).await?;
-        absent.retain(|it| {
-            present.binary_search(it).is_err() && !Mutation::PruneAbsentBackups.is_on()
-        });
-        let missed = self.store.list_files(MISSED).await?;
-        for returned in missed
-            .iter()
-            .filter(|it| absent.binary_search(&it.id).is_err())
-        {
-            self.store
-                .delete(&format!("{MISSED}/{}", returned.id))
-                .await?;
+    /// Ends the protection of a backup whose file is gone. By default, `tree` is the one in its receipt.
+    pub(crate) async fn give_up(&self, backup: &str, tree: Option<Id>) -> Result<(), Error> {
+        let path = format!("{FOLDER}/{backup}");
+        let tree = match tree {
+            Some(tree) => Ok(tree),
+            None => self.read_receipt(&path).await,
+        };
+        match tree {
+            Ok(tree) => self.record_deletion(tree).await?,
+            Err(Error::Unreadable { .. }) => {}
+            Err(error) => return Err(error),
         }
-        let mut trees = Vec::new();
-        for id in absent {
-            let path = format!("{FOLDER}/{id}");
-            match missed.binary_search_by_key(&id, |it| it.id) {
+        self.store.delete(&path).await
+    }
+
+    /// The backups that are not `present`, and are still spared. `walk` has seen the trees of those that are. It needs the exclusive lock.
+    pub(crate) async fn absent_backups(
+        &self,
+        index: &Arc<Index>,
+        present: &[Id],
+        mut walk: Walk,
+        now_ms: i64,
+        meter: &Meter,
+    ) -> Result<Vec<Absent>, Error> {
+        if Mutation::PruneAbsentBackups.is_on() {
+            return Ok(Vec::new());
+        }
+        let mut absent = Vec::new();
+        for name in self.store.list_ids(FOLDER).await? {
+            if present.binary_search(&name).is_err() {
+                let tree = match self.read_receipt(&format!("{FOLDER}/{name}")).await {
+                    Err(Error::Unreadable { .. }) => UNKNOWN_TREE,
+                    tree => tree?,
+                };
+                walk.add(&[tree])?;
+                absent.push(Absent { name, tree });
+            }
+        }
+        let orphans = self.orphans(index, walk, meter).await?;
+        absent.extend(orphans.into_iter().map(|tree| Absent { name: tree, tree }));
+        absent.sort_unstable_by_key(|it| it.name);
+        self.without_expired(absent, now_ms).await
+    }
+
+    /// `absent` is sorted by name.
+    async fn without_expired(
+        &self,
+        absent: Vec<Absent>,
+        now_ms: i64,
+    ) -> Result<Vec<Absent>, Error> {
+        let missed = self.store.list_files(MISSED).await?;
+        for mark in &missed {
+            if absent.binary_search_by_key(&mark.id, |it| it.name).is_err() {
+                self.store.delete(&format!("{MISSED}/{}", mark.id)).await?;
+            }
+        }
+        let mut spared = Vec::new();
+        for backup @ Absent { name, tree } in absent {
+            match missed.binary_search_by_key(&name, |it| it.id) {
                 Err(_) => {
                     self.store
-                        .put(&format!("{MISSED}/{id}"), "missed".into())
+                        .put(&format!("{MISSED}/{name}"), "missed".into())
                         .await?
                 }
                 Ok(at) if now_ms.saturating_sub(missed[at].modified_ms) > SPARED_FOR_MS => {
-                    self.store.delete(&path).await?;
+                    self.give_up(&name.to_string(), Some(tree)).await?;
                     continue;
                 }
                 Ok(_) => {}
             }
-            trees.push(self.read_receipt(&path).await?);
+            spared.push(backup);
         }
-        Ok(trees)
+        Ok(spared)
     }
 
     /// `restic tag` gives a backup another id. This deletes the receipts that backups with these trees have left under their old ones.

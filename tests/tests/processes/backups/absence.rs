@@ -96,3 +96,23 @@ fn a_scheduled_backup_names_the_volume_that_was_being_restored() {
     });
     assert_eq!(first.left_out, [DEMO]);
 }
+
+#[test]
+fn a_later_backup_does_not_end_the_protection_of_one_that_has_only_its_data_left() {
+    let (cluster, store, _) = backed_up();
+    let earlier = store.packs();
+    write(&cluster, Node::A1, DEMO, (0, 4 * MIB), 3);
+    let id = back_up(&cluster, &[DEMO]).id;
+    for folder in ["snapshots", "isthmus/receipts"] {
+        fs::remove_file(path(&store, folder, &id)).unwrap();
+    }
+    let added = store.packs().into_iter().filter(|it| !earlier.contains(it));
+    let (data, trees): (Vec<_>, Vec<_>) =
+        added.partition(|it| fs::metadata(it).unwrap().len() > MIB as u64);
+    trees.iter().for_each(|it| fs::remove_file(it).unwrap());
+
+    write(&cluster, Node::A1, DEMO, (0, 4 * MIB), 4);
+    back_up(&cluster, &[DEMO]);
+    run(&cluster, "prune repository offsite");
+    assert!(fs::exists(&data[0]).unwrap());
+}

@@ -93,11 +93,11 @@ async fn replace(
         root,
         own,
     };
-    let tree = draft.write_trees(copier, &mut uploader, Vec::new()).await?;
-    let new = draft.write_snapshot(repository, lock, tree).await?;
+    let new_tree = draft.write_trees(copier, &mut uploader, Vec::new()).await?;
+    let new = draft.write_snapshot(repository, lock, new_tree).await?;
     repository
-        .write_receipt(&new.manifest.backup.id, tree)
+        .write_receipt(&new.manifest.backup.id, new_tree)
         .await?;
     lock.confirm().await?;
-    repository.delete_backup(&old_id).await
+    repository.delete_backup(&old_id, Some(tree)).await
 }

@@ -96,6 +96,21 @@ fn merge(runs: Vec<File>, file: File) -> io::Result<Table> {
 }
 
 impl Table {
+    pub fn for_each(&self, mut visit: impl FnMut(Blob) -> Result<(), Error>) -> Result<(), Error> {
+        let mut buffer = vec![[0; RECORD_BYTES]; PAGES_MAX * PAGE_RECORDS];
+        for first in (0..self.records).step_by(buffer.len()) {
+            buffer.truncate(self.records - first);
+            let offset = (first * RECORD_BYTES) as u64;
+            self.file
+                .read_exact_at(buffer.as_flattened_mut(), offset)
+                .map_err(Error::cache)?;
+            buffer
+                .iter()
+                .try_for_each(|it| visit(Blob::from_bytes(it)))?;
+        }
+        Ok(())
+    }
+
     /// Each copy of a blob, with the numbers of its pack and its record.
     pub fn find(&self, id: Id, kind: Kind) -> Result<Vec<(Blob, u32, usize)>, Error> {
         let wanted = prefix(&id.0);

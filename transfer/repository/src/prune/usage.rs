@@ -5,12 +5,14 @@ use crate::error::Error;
 use crate::index::{Index, Place};
 use crate::meter::Meter;
 use crate::pack::Kind;
+use crate::receipts::Absent;
 use crate::repository::Repository;
 use crate::snapshot;
 use crate::task::blocking;
 use crate::tree::reader::{self, Walk};
 use serde::de::IgnoredAny;
 use std::collections::BTreeSet;
+use std::mem::take;
 use std::sync::Arc;
 
 /// Packs are rewritten until at most this share of the repository is unused, as in restic.
@@ -65,14 +67,26 @@ impl Usage {
         usage = usage
             .walk(repository, index, &mut walk, true, meter)
             .await?;
-        for tree in repository.absent_trees(&present, now_ms).await? {
-            usage.spared_backups += u64::from(
-                roots.insert(tree) && index.places(tree, Kind::Tree)?.iter().any(Place::exists),
-            );
-            walk.add(&[tree])?;
+        let absent = repository
+            .absent_backups(index, &present, take(&mut walk), now_ms, meter)
+            .await?;
+        let (orphans, mut others): (Vec<_>, Vec<_>) =
+            absent.into_iter().partition(Absent::is_orphan);
+        others.retain(|it| roots.insert(it.tree));
+        for group in [orphans, others] {
+            // An orphan postpones nothing: version 0.3 may have deleted its backup, and pruned a part of it.
+            usage.is_uncertain = false;
+            for Absent { tree, .. } in group {
+                usage.spared_backups +=
+                    u64::from(index.places(tree, Kind::Tree)?.iter().any(Place::exists));
+                walk.add(&[tree])?;
+            }
+            // `restic prune` may have taken any part of these.
+            usage = usage
+                .walk(repository, index, &mut take(&mut walk), false, meter)
+                .await?;
         }
-        // `restic prune` may have taken any part of these.
-        usage.walk(repository, index, &mut walk, false, meter).await
+        Ok(usage)
     }
 
     pub fn has(&self, place: &Place) -> bool {

@@ -129,3 +129,35 @@ async fn a_prune_deletes_nothing_while_a_missing_backup_lacks_its_trees() {
     }
     assert_restores(&repository, &first, &disk.data).await;
 }
+
+#[tokio::test]
+async fn a_prune_spares_a_missing_backup_without_a_receipt_until_it_expires_or_is_given_up() {
+    for expires in [true, false] {
+        let site = Site::folder();
+        let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+        let first = back_up(&repository, &mut disk, 1, None).await;
+        fs::remove_file(site.files("isthmus/receipts").remove(0)).unwrap();
+        let (snapshot, away) = (
+            site.files("snapshots").remove(0),
+            site.folder.path().join("away"),
+        );
+        fs::rename(&snapshot, &away).unwrap();
+        let report = prune(&repository).await.unwrap();
+        assert_eq!((report.deleted_packs, report.spared_backups), (0, 1));
+        fs::rename(&away, &snapshot).unwrap();
+        assert_restores(&repository, &first, &disk.data).await;
+
+        fs::remove_file(snapshot).unwrap();
+        if expires {
+            let mark = fs::File::open(&site.files("isthmus/missed")[0]).unwrap();
+            mark.set_modified(std::time::UNIX_EPOCH).unwrap();
+        } else {
+            assert_eq!(
+                repository.forget_missing(&Meter::default()).await.unwrap(),
+                1
+            );
+        }
+        assert_eq!(prune(&repository).await.unwrap().deleted_packs, 3);
+        assert!(site.files("isthmus/deleted").is_empty());
+    }
+}

@@ -135,5 +135,7 @@ async fn a_backup_whose_lock_was_removed_or_is_old_writes_no_snapshot() {
                 .all(|it| site.files(it).is_empty())
         );
     }
+    // The attempts wrote their trees, so they look like a missing backup.
+    repository.forget_missing(&Meter::default()).await.unwrap();
     assert_eq!(prune(&repository).await.unwrap().deleted_packs, 6);
 }

@@ -106,6 +106,7 @@ impl Site {
             it.ends_with("reserve")
                 || it.ends_with("conditions")
                 || it.parent().unwrap().ends_with("receipts")
+                || it.parent().unwrap().ends_with("deleted")
         })
     }
 

@@ -165,7 +165,7 @@ pub async fn prune(attempt: &Attempt) -> Result<TaskResult, Error> {
     );
     add_count(
         &mut summary,
-        "missing backups whose data stays for 30 days, in case their files return",
+        "missing backups whose data stays for 30 days, or until domain-ctl delete backup missing",
         report.spared_backups,
     );
     if report.is_cut_short {
@@ -183,7 +183,7 @@ pub async fn forget(
     if backup == RepositoryTask::MISSING_BACKUPS {
         let summary = format!(
             "missing backups whose data the next prune deletes: {}",
-            repository.forget_missing().await?
+            repository.forget_missing(&attempt.meter).await?
         );
         return result(attempt, summary).await;
     }
@@ -228,7 +228,7 @@ pub async fn take_over(
 }
 
 /// To be called before a job's result makes the catalog forget the backups that have vanished.
-async fn spare_vanished(attempt: &Attempt, backups: &[Backup]) -> Result<(), Error> {
+pub async fn spare_vanished(attempt: &Attempt, backups: &[Backup]) -> Result<(), Error> {
     let now = attempt.own.kvdb.catalog();
     for id in vanished(&attempt.catalog, &attempt.name, backups) {
         if !now.is_deleting_backup(id) {

@@ -39,6 +39,7 @@ pub async fn run(
     attempt.limit(task.bytes_per_second_max.or(settings.bytes_per_second_max));
     (peers::check_folder(&attempt.own, (repository, &settings.url), false).await)
         .map_err(Error::Invalid)?;
+    upkeep::spare_vanished(attempt, &repository.list().await?.backups).await?;
     let pacer = Pacer::new(&attempt.own, &attempt.meter, reading_time(attempt, task));
     let request = request(attempt, task, &pacer);
     let request = request.ok_or_else(|| Error::Invalid("the job's snapshot is gone".to_owned()))?;
