@@ -11,6 +11,7 @@ use crate::regions::world::{ENDS, Handle, World};
 use bytes::Bytes;
 use isthmus_catalog::{
     BackupTask, Catalog, Destination, Intake, IntakePlan, IntakeSource, JobOutcome, JobRecord,
+    VolumeIdentity,
 };
 use isthmus_repository::{Access, Backup, Credentials, Error, Meter, Repository, RestoreRequest};
 use isthmus_transfer::{Target, VolumeError};
@@ -34,6 +35,8 @@ pub struct Backups {
 struct Taken {
     /// By the volumes' names.
     images: BTreeMap<String, Image>,
+    /// The originals of the far copies among them.
+    originals: BTreeMap<String, VolumeIdentity>,
     is_scheduled: bool,
     /// The cluster that took it.
     end: usize,
@@ -160,8 +163,12 @@ impl World {
         let named = images
             .into_iter()
             .filter_map(|it| Some((before.volumes.get(&it.volume)?.name.clone(), it)));
+        let volumes = task.volumes.iter().filter_map(|it| before.volumes.get(it));
         let taken = Taken {
             images: named.collect(),
+            originals: volumes
+                .filter_map(|it| Some((it.name.clone(), it.identity?)))
+                .collect(),
             is_scheduled: task.schedule.is_some(),
             end,
         };
@@ -222,6 +229,7 @@ impl World {
                     .get(&id)
                     .is_some_and(|it| it.identity.is_none() && it.restored_from.is_none())
                 && let Some(taken) = self.checkers.backups.taken.get(backup)
+                && taken.originals.get(&planned.name_in_source).copied() != catalog.identity(id)
                 && taken
                     .images
                     .get(&planned.name_in_source)

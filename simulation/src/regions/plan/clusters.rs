@@ -107,6 +107,8 @@ pub fn draw(random: &mut Random, end: usize) -> Scenario {
         clock_ahead_ms,
     });
     (world.layout, world.admits_clients) = (None, false);
+    // The workers write records of 1 MiB, which every real journal takes.
+    world.segment_kib = world.segment_kib.max(1280);
     if world.forms_at() == Level::THIRD && random.chance(1, 2) {
         let (at_us, wish) = (any_time(random), Wish::FinishUpgrade { late_us: 0 });
         scenario.wishes.push(PlannedWish { at_us, wish });
