@@ -2,6 +2,7 @@
 
 use crate::transcripts::transcripts_in;
 
+use isthmus_transfer::stream::frame::DATA_BYTES_MAX;
 use simulation::regions::plan::Plan;
 use simulation::regions::{self, Outcome, Rule, Sight};
 use simulation::timeline::Recording;
@@ -83,4 +84,14 @@ fn the_same_seed_runs_the_same_way_twice() {
     };
     let plan = (1..100).map(Plan::drawn).find(has_both).unwrap();
     assert_eq!(run(plan.clone(), None), run(plan, None));
+}
+
+#[test]
+fn each_drawn_journal_takes_a_workers_longest_write() {
+    for seed in 1..100 {
+        for end in Plan::drawn(seed).ends {
+            let bytes = end.world.shape().segment_bytes;
+            assert!(bytes > DATA_BYTES_MAX, "seed {seed}: {bytes} bytes");
+        }
+    }
 }
