@@ -5,9 +5,9 @@ use crate::heads::Writer;
 use crate::id::Id;
 use crate::lock::Lock;
 use crate::repository::Repository;
-use crate::snapshot;
+use crate::snapshot::{self, Stored};
 use serde::de::IgnoredAny;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Repository {
     /// Deletes backups by their full ids. Backups that are gone already are ignored.
@@ -34,12 +34,17 @@ impl Repository {
         }
     }
 
-    pub(crate) async fn delete_backup(&self, id: &str, tree: Option<Id>) -> Result<(), Error> {
+    pub(crate) async fn delete_backup(
+        &self,
+        id: &str,
+        tree: Option<Id>,
+        may_be_newest: bool,
+    ) -> Result<(), Error> {
         // If this stops midway, the backup stays protected.
         self.store
             .delete(&format!("{}/{id}", snapshot::FOLDER))
             .await?;
-        self.give_up(id, tree).await
+        self.give_up(id, tree, may_be_newest).await
     }
 
     async fn forget_as(&self, ids: &[String], writer: Option<&Writer>) -> Result<(), Error> {
@@ -52,12 +57,9 @@ impl Repository {
     async fn try_forget(&self, ids: &[String], writer: Option<&Writer>) -> Result<(), Error> {
         let lock = Lock::shared(self).await?;
         let outcome = async {
-            let listed = self
-                .read_backups("")
-                .await?
-                .0
-                .into_iter()
-                .map(|it| (it.manifest.backup, it.tree));
+            let listed = self.read_backups("").await?.0;
+            let newest = newest_of_volumes(&listed);
+            let listed = listed.into_iter().map(|it| (it.manifest.backup, it.tree));
             let (doomed, trees): (Vec<_>, Vec<_>) =
                 listed.filter(|it| ids.contains(&it.0.id)).unzip();
             let present = self.store.list_ids(snapshot::FOLDER).await?;
@@ -85,10 +87,23 @@ impl Repository {
             }
             for id in ids {
                 let at = doomed.iter().position(|it| it.id == *id);
-                self.delete_backup(id, at.map(|at| trees[at])).await?;
+                let may_be_newest = at.is_none() || newest.contains(id);
+                self.delete_backup(id, at.map(|at| trees[at]), may_be_newest)
+                    .await?;
             }
             self.delete_old_receipts(&present, &trees).await
         };
         lock.release(outcome.await).await
     }
+}
+
+/// The id of each volume's newest backup. `listed` is sorted by time.
+fn newest_of_volumes(listed: &[Stored]) -> BTreeSet<String> {
+    let mut newest = BTreeMap::new();
+    for backup in listed.iter().map(|it| &it.manifest.backup) {
+        for volume in &backup.volumes {
+            newest.insert((backup.snapshot.cluster_id, volume.id), &backup.id);
+        }
+    }
+    newest.into_values().cloned().collect()
 }

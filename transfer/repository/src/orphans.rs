@@ -10,7 +10,7 @@ use crate::repository::Repository;
 use crate::snapshot::OWN_FOLDER;
 use crate::task::blocking;
 use crate::tree::reader::{self, Walk};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 const DELETED: &str = "isthmus/deleted";
@@ -22,7 +22,9 @@ impl Repository {
             .await
     }
 
-    /// The orphans among the trees that `walk` has not been given.
+    /// The orphans among the trees that `walk` has not been given. Its waiting trees are roots.
+    ///
+    /// An unreadable tree may be a root too, unless known roots in its pack explain it: each has one folder beside it.
     pub(crate) async fn orphans(
         &self,
         index: &Arc<Index>,
@@ -30,18 +32,33 @@ impl Repository {
         meter: &Meter,
     ) -> Result<Vec<Id>, Error> {
         walk.add(&self.store.list_ids(DELETED).await?)?;
-        while walk.pop().is_some() {}
+        // For each pack: its unknown trees, less its known roots.
+        let mut unexplained = HashMap::<_, i64>::new();
+        let mut count = |tree, change| {
+            let places = index.places(tree, Kind::Tree)?;
+            for place in &places {
+                *unexplained.entry(place.pack_number).or_default() += change;
+            }
+            Ok::<_, Error>(places)
+        };
+        while let Some(root) = walk.pop() {
+            count(root, -1)?;
+        }
         let all = Arc::clone(index);
         let mut walk =
             blocking(move || all.for_each_tree(|id| walk.add(&[id])).map(|()| walk)).await?;
-        let mut orphans = Vec::new();
+        let (mut orphans, mut unreadable) = (Vec::new(), Vec::new());
         while let Some(id) = walk.pop() {
+            let places = count(id, 1)?;
             match reader::read(self, index, id, meter).await {
                 Ok(tree) if tree.folder(OWN_FOLDER).is_some() => orphans.push(id),
-                Ok(_) | Err(Error::Unreadable { .. }) => {}
+                Ok(_) => {}
+                Err(Error::Unreadable { .. }) => unreadable.push((id, places)),
                 Err(error) => return Err(error),
             }
         }
+        unreadable.retain(|(_, places)| places.iter().all(|it| unexplained[&it.pack_number] > 0));
+        orphans.extend(unreadable.iter().map(|it| it.0));
         Ok(orphans)
     }
 

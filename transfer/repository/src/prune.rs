@@ -15,6 +15,7 @@ use crate::marks::DAMAGED;
 use crate::meter::Meter;
 use crate::pack::{self, Blob, Pack};
 use crate::probe::PROBES;
+use crate::receipts::{FORGOTTEN, FORGOTTEN_FOR_MS};
 use crate::repository::Repository;
 use crate::store::UNFINISHED;
 use futures_util::future::try_join_all;
@@ -145,9 +146,10 @@ impl Run<'_> {
             .await?;
         leftovers.extend(records.into_iter().map(|it| (it, 0)));
         let now_ms = self.lock.confirm().await?;
-        for folder in [notes::FOLDER, PROBES, UNFINISHED] {
+        let abandoned = [notes::FOLDER, PROBES, UNFINISHED].map(|it| (it, LEFTOVER_AGE_MS));
+        for (folder, age_ms) in abandoned.into_iter().chain([(FORGOTTEN, FORGOTTEN_FOR_MS)]) {
             let mut old = self.repository.store.list(folder).await?;
-            old.retain(|it| now_ms.saturating_sub(it.modified_ms) > LEFTOVER_AGE_MS);
+            old.retain(|it| now_ms.saturating_sub(it.modified_ms) > age_ms);
             leftovers.extend(old.iter().map(|it| (format!("{folder}/{}", it.name), 0)));
         }
         self.delete(leftovers).await?;

@@ -15,6 +15,10 @@ use std::sync::Arc;
 pub(crate) const FOLDER: &str = "isthmus/receipts";
 /// An object's time here is when a prune first missed the backup, or met the orphan, with its name.
 const MISSED: &str = "isthmus/missed";
+/// Names deleted backups that were a volume's newest. Their cluster may still expect them.
+pub(crate) const FORGOTTEN: &str = "isthmus/forgotten";
+/// Long enough for a cluster to return after a disaster.
+pub(crate) const FORGOTTEN_FOR_MS: i64 = 90 * 24 * 3_600_000;
 /// `restic forget` leaves receipts too, so they must expire.
 const SPARED_FOR_MS: i64 = 30 * 24 * 3_600_000;
 const FILE_BYTES_MAX: u64 = 4096;
@@ -50,15 +54,21 @@ impl Repository {
 
     /// Makes prunes spare a backup that the caller misses, even if its receipt is missing too.
     pub async fn spare(&self, backup: &str) -> Result<(), Error> {
-        let receipts = self.store.list_ids(FOLDER).await?;
-        if Id::parse(backup).is_none_or(|it| receipts.contains(&it)) {
-            return Ok(());
+        for folder in [FOLDER, FORGOTTEN] {
+            let known = self.store.list_ids(folder).await?;
+            if Id::parse(backup).is_none_or(|it| known.contains(&it)) {
+                return Ok(());
+            }
         }
         self.write_receipt(backup, UNKNOWN_TREE).await
     }
 
     /// Lets the next prune delete the data of all missing backups. Returns their number.
     pub async fn forget_missing(&self, meter: &Meter) -> Result<usize, Error> {
+        self.with_reserve(|| self.try_forget_missing(meter)).await
+    }
+
+    async fn try_forget_missing(&self, meter: &Meter) -> Result<usize, Error> {
         // Trees are written before their backup, and receipts after it. So one that is being written keeps its receipt.
         let (index, mut absent) = (
             Index::load(self, meter).await?,
@@ -67,7 +77,7 @@ impl Repository {
         let present = self.store.list_ids(snapshot::FOLDER).await?;
         absent.retain(|it| present.binary_search(it).is_err());
         for id in &absent {
-            self.give_up(&id.to_string(), None).await?;
+            self.give_up(&id.to_string(), None, true).await?;
         }
         let mut walk = Walk::default();
         walk.add(&Vec::from_iter(
@@ -81,7 +91,17 @@ impl Repository {
     }
 
     /// Ends the protection of a backup whose file is gone. By default, `tree` is the one in its receipt.
-    pub(crate) async fn give_up(&self, backup: &str, tree: Option<Id>) -> Result<(), Error> {
+    pub(crate) async fn give_up(
+        &self,
+        backup: &str,
+        tree: Option<Id>,
+        may_be_newest: bool,
+    ) -> Result<(), Error> {
+        if may_be_newest {
+            self.store
+                .put(&format!("{FORGOTTEN}/{backup}"), "forgotten".into())
+                .await?;
+        }
         let path = format!("{FOLDER}/{backup}");
         let tree = match tree {
             Some(tree) => Ok(tree),
@@ -145,7 +165,8 @@ impl Repository {
                         .await?
                 }
                 Ok(at) if now_ms.saturating_sub(missed[at].modified_ms) > SPARED_FOR_MS => {
-                    self.give_up(&name.to_string(), Some(tree)).await?;
+                    self.give_up(&name.to_string(), Some(tree), !backup.is_orphan())
+                        .await?;
                     continue;
                 }
                 Ok(_) => {}

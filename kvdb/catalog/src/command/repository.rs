@@ -145,13 +145,15 @@ impl RepositoryCommand {
     }
 }
 
-/// A job's findings about single volumes.
+/// The part of a job's result that needs level 4.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskFindings {
     /// The volumes that a partial backup lacks.
     pub left_out: BTreeSet<VolumeId>,
     /// Lost backups that can be restored again.
     pub found: BTreeMap<VolumeId, BackupPoint>,
+    /// Whether a prune had to keep everything. Its summary says why.
+    pub is_postponed: bool,
 }
 
 /// What a worker reports at the end of its job.

@@ -4,7 +4,9 @@ use super::store::*;
 use crate::processes::far::steps::{refused, run};
 use crate::processes::rounds::{DEMO, SOON};
 use std::fs;
+use std::path::Path;
 use tests::cluster::{Cluster, Options};
+use tests::pair::Pair;
 use tests::{Node, patience::wait_until};
 
 /// With two backups of different data. Also returns the id of the newer one.
@@ -115,4 +117,68 @@ fn a_later_backup_does_not_end_the_protection_of_one_that_has_only_its_data_left
     back_up(&cluster, &[DEMO]);
     run(&cluster, "prune repository offsite");
     assert!(fs::exists(&data[0]).unwrap());
+}
+
+/// An older backup loses its file and receipt, and `harm` meets its small packs, which have its trees.
+fn assert_prune_is_postponed(harm: impl Fn(&Path)) {
+    let (cluster, store, _) = backed_up();
+    let earlier = store.packs();
+    write(&cluster, Node::A1, DEMO, (0, 4 * MIB), 3);
+    let id = back_up(&cluster, &[DEMO]).id;
+    let mut added = store.packs();
+    added.retain(|it| !earlier.contains(it));
+    let data = added.pop().unwrap();
+    write(&cluster, Node::A1, DEMO, (0, 4 * MIB), 4);
+    back_up(&cluster, &[DEMO]);
+    for folder in ["snapshots", "isthmus/receipts"] {
+        fs::remove_file(path(&store, folder, &id)).unwrap();
+    }
+    added.iter().for_each(|it| harm(it));
+
+    run(&cluster, "prune repository offsite");
+    assert!(fs::exists(&data).unwrap());
+    run(&cluster, "delete backup missing --repository offsite");
+    run(&cluster, "prune repository offsite");
+    assert!(!fs::exists(&data).unwrap());
+}
+
+#[test]
+fn a_prune_spares_a_backup_whose_trees_are_only_in_the_index() {
+    assert_prune_is_postponed(|pack| fs::remove_file(pack).unwrap());
+}
+
+#[test]
+fn a_damaged_folder_of_a_missing_backup_fails_no_prune() {
+    assert_prune_is_postponed(|pack| {
+        let mut bytes = fs::read(pack).unwrap();
+        bytes[20] ^= 1;
+        fs::write(pack, bytes).unwrap();
+    });
+}
+
+#[test]
+fn the_status_warns_while_prunes_are_postponed() {
+    let (cluster, store, _) = backed_up();
+    store.restic(&["forget", "--prune", &backups(&cluster)[0].id]);
+    let warns = || cluster.domain_ctl(&["status"]).out.contains("last prune");
+    run(&cluster, "prune repository offsite");
+    wait_until("the status warns", SOON, || warns().then_some(()));
+    run(&cluster, "delete backup missing --repository offsite");
+    run(&cluster, "prune repository offsite");
+    wait_until("the warning ends", SOON, || (!warns()).then_some(()));
+}
+
+#[test]
+fn a_deletion_by_another_cluster_postpones_no_prune() {
+    let (pair, store) = (
+        Pair::start_apart(&Options::with_volume(MIB as u64)),
+        Store::start(),
+    );
+    let Pair { near, far } = &pair;
+    store.add_to(near);
+    store.add_to(far);
+    let id = back_up(near, &[DEMO]).id;
+    run(far, &format!("delete backup {id} --repository offsite"));
+    run(near, "prune repository offsite");
+    assert_eq!(store.packs().len(), 0);
 }

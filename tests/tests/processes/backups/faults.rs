@@ -239,6 +239,15 @@ fn a_folder_must_be_the_same_on_all_nodes_and_stay_mounted() {
     cluster.done(&["delete", "backup", &backups(&cluster)[0].id]);
     cluster.done(&["prune", "repository", NAME]);
     assert_eq!(files_under(&share.0.join("data")).len(), 0);
+
+    // That also holds if a backup's file is missing.
+    fs::remove_file(share.0.join("filler")).unwrap();
+    let id = back_up(&cluster, &[DEMO]).id;
+    fs::remove_file(share.0.join("snapshots").join(id)).unwrap();
+    fs::write(share.0.join("filler"), vec![1; 12 * MIB]).unwrap_err();
+    cluster.done(&["delete", "backup", "missing", "--repository", NAME]);
+    cluster.done(&["prune", "repository", NAME]);
+    assert_eq!(files_under(&share.0.join("data")).len(), 0);
 }
 
 #[test]

@@ -99,5 +99,5 @@ async fn replace(
         .write_receipt(&new.manifest.backup.id, new_tree)
         .await?;
     lock.confirm().await?;
-    repository.delete_backup(&old_id, Some(tree)).await
+    repository.delete_backup(&old_id, Some(tree), true).await
 }

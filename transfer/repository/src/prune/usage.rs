@@ -25,6 +25,16 @@ const DAMAGED_PACKS_MAX: usize = 1024;
 pub(super) const ENTRY_BYTES: u64 = 41;
 const HEADER_BYTES: u64 = 36;
 
+/// The backups whose trees a walk reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Roots {
+    Present,
+    /// `restic prune` may have taken any part of these.
+    Missing,
+    /// Version 0.3 may have deleted these, and pruned a part of them. So a tree that the index lacks postpones nothing.
+    Orphans,
+}
+
 pub(super) struct Usage {
     /// A bit for each place.
     places: Vec<u64>,
@@ -34,7 +44,7 @@ pub(super) struct Usage {
     pub spares: BTreeSet<(u32, u32)>,
     /// The backups that are missing, and whose data counts as used.
     pub spared_backups: u64,
-    /// Whether a missing backup's tree is missing too, so that any blob may be used.
+    /// Whether a missing backup's tree is missing or unreadable, so that any blob may be used.
     pub is_uncertain: bool,
 }
 
@@ -65,7 +75,7 @@ impl Usage {
         }
         walk.add(&Vec::from_iter(roots.iter().copied()))?;
         usage = usage
-            .walk(repository, index, &mut walk, true, meter)
+            .walk(repository, index, &mut walk, Roots::Present, meter)
             .await?;
         let absent = repository
             .absent_backups(index, &present, take(&mut walk), now_ms, meter)
@@ -73,17 +83,14 @@ impl Usage {
         let (orphans, mut others): (Vec<_>, Vec<_>) =
             absent.into_iter().partition(Absent::is_orphan);
         others.retain(|it| roots.insert(it.tree));
-        for group in [orphans, others] {
-            // An orphan postpones nothing: version 0.3 may have deleted its backup, and pruned a part of it.
-            usage.is_uncertain = false;
+        for (group, kind) in [(orphans, Roots::Orphans), (others, Roots::Missing)] {
             for Absent { tree, .. } in group {
                 usage.spared_backups +=
                     u64::from(index.places(tree, Kind::Tree)?.iter().any(Place::exists));
                 walk.add(&[tree])?;
             }
-            // `restic prune` may have taken any part of these.
             usage = usage
-                .walk(repository, index, &mut take(&mut walk), false, meter)
+                .walk(repository, index, &mut take(&mut walk), kind, meter)
                 .await?;
         }
         Ok(usage)
@@ -145,18 +152,19 @@ impl Usage {
         repository: &Repository,
         index: &Arc<Index>,
         walk: &mut Walk,
-        is_strict: bool,
+        kind: Roots,
         meter: &Meter,
     ) -> Result<Self, Error> {
         while let Some(id) = walk.pop() {
-            if !is_strict && !index.places(id, Kind::Tree)?.iter().any(Place::exists) {
-                self.is_uncertain = true;
-                continue;
-            }
-            let (tree, index) = (
-                reader::read(repository, index, id, meter).await?,
-                index.clone(),
-            );
+            let tree = match reader::read(repository, index, id, meter).await {
+                Err(Error::Unreadable { .. }) if kind != Roots::Present => {
+                    self.is_uncertain |=
+                        kind == Roots::Missing || !index.places(id, Kind::Tree)?.is_empty();
+                    continue;
+                }
+                tree => tree?,
+            };
+            let index = index.clone();
             walk.add(&tree.subtrees)?;
             let marked = blocking(move || {
                 self.add(&index.places(id, Kind::Tree)?);
@@ -165,7 +173,7 @@ impl Usage {
                     let (_, id) = item?;
                     if previous.replace(id) != Some(id)
                         && !self.add(&index.places(id, Kind::Data)?)
-                        && is_strict
+                        && kind == Roots::Present
                     {
                         return Err(Error::unreadable(
                             format!("blob {id:.8}"),

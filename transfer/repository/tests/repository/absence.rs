@@ -161,3 +161,18 @@ async fn a_prune_spares_a_missing_backup_without_a_receipt_until_it_expires_or_i
         assert!(site.files("isthmus/deleted").is_empty());
     }
 }
+
+#[tokio::test]
+async fn the_lost_trees_of_a_deleted_backup_postpone_no_prune() {
+    let site = Site::folder();
+    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+    let first = back_up(&repository, &mut disk, 1, None).await;
+    for pack in &site.packs()[1..] {
+        fs::remove_file(pack).unwrap();
+    }
+    forget(&repository, &first).await;
+    let record = fs::File::open(&site.files("isthmus/forgotten")[0]).unwrap();
+    record.set_modified(std::time::UNIX_EPOCH).unwrap();
+    assert_eq!(prune(&repository).await.unwrap().deleted_packs, 1);
+    assert!(site.files("isthmus/forgotten").is_empty());
+}

@@ -107,6 +107,7 @@ impl Site {
                 || it.ends_with("conditions")
                 || it.parent().unwrap().ends_with("receipts")
                 || it.parent().unwrap().ends_with("deleted")
+                || it.parent().unwrap().ends_with("forgotten")
         })
     }
 

@@ -34,7 +34,7 @@ async fn work(worker: Worker) {
             RepositoryTask::Check { read_per_mille } => {
                 upkeep::check(&attempt, *read_per_mille, &mut findings).await?
             }
-            RepositoryTask::Prune => upkeep::prune(&attempt).await?,
+            RepositoryTask::Prune => upkeep::prune(&attempt, &mut findings).await?,
             RepositoryTask::Forget { backup, writer } => {
                 upkeep::forget(&attempt, backup, writer.as_deref()).await?
             }

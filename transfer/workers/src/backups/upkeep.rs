@@ -140,11 +140,12 @@ pub fn unreadable(worker: &Worker, error: &Error) -> TaskResult {
     }
 }
 
-pub async fn prune(attempt: &Attempt) -> Result<TaskResult, Error> {
+pub async fn prune(attempt: &Attempt, findings: &mut TaskFindings) -> Result<TaskResult, Error> {
     attempt.limit(attempt.known.settings.bytes_per_second_max);
     spare_vanished(attempt, &attempt.repository.list().await?.backups).await?;
     let report = attempt.repository.prune(&attempt.meter).await?;
     if report.is_postponed {
+        findings.is_postponed = attempt.catalog.level >= Level::FOURTH;
         let summary = format!(
             "deleted nothing, because a missing backup may need any data for 30 days; put its files back, or run domain-ctl delete backup missing --repository {}",
             attempt.name

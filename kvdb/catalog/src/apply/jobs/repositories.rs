@@ -156,6 +156,10 @@ impl Catalog {
         });
         let outcome = (result.failure.clone()).map_or(JobOutcome::Succeeded, JobOutcome::Failed);
         let end = self.end_job(id, outcome, cause.at_ms);
+        if findings.is_postponed {
+            let incident = self.incident(&result.summary, cause.at_ms);
+            self.edit_health(name, |it| it.failed_prune = Some(incident));
+        }
         if result.has_forgotten {
             self.prune_if_due(&mut news, name, cause);
         }

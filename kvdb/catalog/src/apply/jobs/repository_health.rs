@@ -208,7 +208,7 @@ impl Catalog {
         }
     }
 
-    fn incident(&self, text: &str, at_ms: u64) -> Incident {
+    pub(super) fn incident(&self, text: &str, at_ms: u64) -> Incident {
         Incident {
             at_ms,
             last_job: self.jobs.last_id,
