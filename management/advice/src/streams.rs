@@ -172,7 +172,7 @@ fn taken_ms(catalog: &Catalog, snapshot: SnapshotId, volume: VolumeId) -> Option
         .filter(|_| catalog.level >= Level::FOURTH)?;
     match record.provenances.contains_key(&volume) {
         true => record.original_ms,
-        false => Some(record.created_ms),
+        false => record.original_ms.or(Some(record.created_ms)),
     }
 }
 

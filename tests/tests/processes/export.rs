@@ -37,7 +37,7 @@ fn end(child: Child) -> Result<Vec<u8>, String> {
     }
 }
 
-fn export(cluster: &Cluster, arguments: &str) -> Vec<u8> {
+pub fn export(cluster: &Cluster, arguments: &str) -> Vec<u8> {
     end(start(
         cluster,
         &[Node::W1, Node::A1],

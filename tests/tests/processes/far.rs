@@ -4,6 +4,7 @@
 
 mod bases;
 mod copies;
+mod dates;
 mod interruptions;
 mod receiver;
 mod recovery;

@@ -56,12 +56,13 @@ impl Catalog {
         if let Some(failed) = namesake {
             self.snapshots.remove(failed);
         }
+        let created_ms = match taker {
+            Taker::FinishedIntake => at_ms,
+            _ => self.data_time_ms(volumes, at_ms),
+        };
         let record = SnapshotRecord {
             name: name.to_owned(),
-            created_ms: match taker {
-                Taker::FinishedIntake => at_ms,
-                _ => self.data_time_ms(volumes, at_ms),
-            },
+            created_ms,
             state: SnapshotState::Cutting { attempt: 0 },
             members: (volumes.iter().map(|id| (*id, SnapshotMember::default()))).collect(),
             schedule: match taker {
@@ -70,7 +71,7 @@ impl Catalog {
             },
             is_deleted: false,
             holds: [].into(),
-            original_ms: None,
+            original_ms: (created_ms != at_ms).then_some(at_ms),
             provenances: [].into(),
         };
         self.snapshots.insert(id, record);

@@ -27,7 +27,8 @@ pub struct SnapshotRecord {
     /// For members that were imported: the snapshots that they are copies of. Stored like `holds`.
     #[serde(skip)]
     pub provenances: BTreeMap<VolumeId, Provenance>,
-    /// For an import: when its original was taken. A cluster that was rolled back uses its snapshots' ids again. Stored like `holds`.
+    /// For an import: when its original was taken. If `created_ms` is the time of older data: when it was taken itself.
+    /// A cluster that was rolled back uses its snapshots' ids again. Stored like `holds`.
     #[serde(skip)]
     pub original_ms: Option<u64>,
 }

@@ -9,6 +9,7 @@ use isthmus_api::{ApiError, BackupList};
 use isthmus_control::jobs::repository::able_nodes;
 use isthmus_engine::NodeId;
 use isthmusd_workers::repositories::messages::{RepositoryCall, RepositoryReply};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -107,14 +108,14 @@ async fn list_one(
     let catalog = &facts.whole_catalog;
     let record = catalog.repository(name).map_err(|it| it.to_string())?;
     let nodes = nodes_for(facts, name)?;
-    let mut list = BackupList::default();
+    let (mut list, mut seen, mut after) = (BackupList::default(), BTreeSet::new(), None);
     loop {
         let call = RepositoryCall::List {
             name: name.to_owned(),
             settings: Box::new(record.settings.clone()),
             prefix: prefix.clone(),
             shares_volumes: true,
-            after: list.items.last().map(|it| (it.time_ms, it.id.clone())),
+            after,
         };
         let RepositoryReply::Backups {
             mut items,
@@ -128,6 +129,8 @@ async fn list_one(
         };
         volumes.add_to(&mut items);
         let is_last = !has_more || items.is_empty();
+        after = items.last().map(|it| (it.time_ms, it.id.clone()));
+        items.retain(|it| seen.insert(it.id.clone()));
         list.items.extend(items);
         (list.foreign, list.unreadable) = (foreign, unreadable);
         if is_last {

@@ -210,14 +210,27 @@ impl Schedule<'_> {
             let (receiving, others): (BTreeSet<_>, BTreeSet<_>) =
                 (found.volumes.iter()).partition(|it| is_busy(**it));
             if !receiving.is_empty() && !others.is_empty() {
-                let names =
-                    Vec::from_iter(receiving.iter().map(|it| &*view.catalog.volumes[it].name));
-                let separator = if note.is_empty() { "" } else { "; " };
-                note = format!(
-                    "{note}{separator}skipped volumes that are being restored: {}",
-                    names.join(", ")
+                note_skipped(
+                    &mut note,
+                    view.catalog,
+                    "volumes that are being restored",
+                    &receiving,
                 );
                 found.volumes = others;
+            }
+            // A snapshot has the time of its oldest data, which would hide the other volumes' newest state from restores and keep rules.
+            let (old, current): (BTreeSet<_>, BTreeSet<_>) =
+                without_points(view.catalog, &found.volumes)
+                    .iter()
+                    .partition(|it| view.catalog.old_data_time_ms(**it).is_some());
+            if !old.is_empty() && !current.is_empty() {
+                note_skipped(
+                    &mut note,
+                    view.catalog,
+                    "standby volumes without a usable point",
+                    &old,
+                );
+                found.volumes = &found.volumes - &old;
             }
             check_room(view, &without_points(view.catalog, &found.volumes)).map(|()| found.volumes)
         });
@@ -281,6 +294,12 @@ fn can_succeed(view: &View<'_>, volumes: &BTreeSet<VolumeId>) -> bool {
                 (None, _) => volume.in_sync.iter().any(|it| is_there(it.node)),
             },
         )
+}
+
+fn note_skipped(note: &mut String, catalog: &Catalog, kind: &str, volumes: &BTreeSet<VolumeId>) {
+    let names = Vec::from_iter(volumes.iter().map(|it| &*catalog.volumes[it].name));
+    let separator = if note.is_empty() { "" } else { "; " };
+    note.push_str(&format!("{separator}skipped {kind}: {}", names.join(", ")));
 }
 
 /// The volumes that need a new snapshot.

@@ -13,7 +13,7 @@ const PAGE_BYTES_MAX: usize = 4 << 20;
 /// A volume's place, as JSON.
 const PLACE_BYTES: usize = 6;
 
-/// The page that follows the backup with this time and id.
+/// The page that follows the backup with this time and id. It keeps the listing's order, which also holds among backups of one time.
 pub fn page(
     name: &str,
     listing: Listing,
@@ -22,12 +22,14 @@ pub fn page(
     shares_volumes: bool,
 ) -> RepositoryReply {
     let mut backups = listing.backups;
-    backups.retain(|it| {
-        after
-            .as_ref()
-            .is_none_or(|(ms, id)| (it.time_ms, &it.id) > (*ms, id))
-    });
-    backups.sort_by(|a, b| (a.time_ms, &a.id).cmp(&(b.time_ms, &b.id)));
+    if let Some((time_ms, id)) = after {
+        // If that backup is gone, others of its time come twice, rather than never.
+        let next = backups.iter().position(|it| it.id == id).map_or_else(
+            || backups.partition_point(|it| it.time_ms < time_ms),
+            |at| at + 1,
+        );
+        backups.drain(..next);
+    }
     let (mut items, mut bytes, mut volumes, mut known) =
         (Vec::new(), 0, SharedVolumes::default(), BTreeMap::new());
     for backup in &backups {
@@ -117,5 +119,35 @@ fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: b
         stored_bytes: backup.stored_bytes,
         metadata_bytes: backup.metadata_bytes,
         schedules: schedules.collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_skips_no_backup_of_the_same_time() {
+        let backups = [(1, "d"), (2, "c"), (2, "a"), (3, "e")].map(|(time_ms, id)| {
+            isthmus_repository::Backup {
+                time_ms,
+                id: id.to_owned(),
+                ..Default::default()
+            }
+        });
+        let listing = Listing {
+            backups: backups.into(),
+            ..Listing::default()
+        };
+        for (after, expected) in [("c", "ae"), ("a", "e"), ("deleted", "cae")] {
+            let reply = page("r", listing.clone(), Some((2, after.into())), false, false);
+            let RepositoryReply::Backups { items, .. } = reply else {
+                panic!("this is no page")
+            };
+            assert_eq!(
+                String::from_iter(items.into_iter().map(|it| it.id)),
+                expected
+            );
+        }
     }
 }

@@ -35,13 +35,7 @@ impl Catalog {
     /// A time that is not after a far copy's data. If no point tells, it is that of the copy's creation.
     fn copy_time_ms(&self, id: VolumeId) -> Option<u64> {
         let record = self.protection_of_copy(id)?;
-        if record.has_own_writes
-            && record.kept_snapshot.is_none()
-            && record.members[&id] == Membership::Current
-        {
-            // It may hold writes that no point has.
-            return Some(record.role_since_ms);
-        }
+
         let is_present =
             |it: &PointRecord| matches!(record.flaw(*it), None | Some(Flaw::Damaged(..)));
         let point = self
@@ -74,15 +68,51 @@ impl Catalog {
         parts
     }
 
-    /// The time of a snapshot of these volumes that is taken now: no later than the data of any copy among them.
+    /// The time of the data of a far copy, or of a source that has learned of a failover. Other volumes have current data.
+    #[must_use]
+    pub fn old_data_time_ms(&self, id: VolumeId) -> Option<u64> {
+        self.copy_time_ms(id).or_else(|| {
+            let (_, record) = self.protection_of(id)?;
+            (record.standing.role == Role::Superseded && self.level >= Level::FOURTH)
+                .then_some(record.role_since_ms)
+        })
+    }
+
+    /// The time of a snapshot of these volumes that is taken now: no later than the data of any of them.
     pub(in crate::apply) fn data_time_ms(&self, volumes: &BTreeSet<VolumeId>, at_ms: u64) -> u64 {
-        let copies = volumes.iter().filter_map(|it| self.copy_time_ms(*it));
-        // A source that has learned of a failover has taken no writes since.
-        let superseded = (volumes.iter().filter_map(|it| self.protection_of(*it)))
-            .filter(|(_, it)| it.standing.role == Role::Superseded && self.level >= Level::FOURTH);
-        copies
-            .chain(superseded.map(|(_, it)| it.role_since_ms))
-            .fold(at_ms, u64::min)
+        let times = volumes.iter().filter_map(|it| self.old_data_time_ms(*it));
+        times.fold(at_ms, u64::min)
+    }
+
+    /// Refuses a backup in which one volume's old data would date another volume before its last backup. Restores would prefer that one.
+    pub(in crate::apply) fn check_backup_time(
+        &self,
+        repository: &str,
+        volumes: &BTreeSet<VolumeId>,
+    ) -> Result<(), Refusal> {
+        let times = volumes
+            .iter()
+            .filter_map(|it| Some((self.old_data_time_ms(*it)?, *it)));
+        let Some((time_ms, oldest)) = times.min() else {
+            return Ok(());
+        };
+        let is_overtaken = |id: &&VolumeId| {
+            let own_ms = self.old_data_time_ms(**id).unwrap_or(u64::MAX);
+            self.repositories.iter().any(|(name, record)| {
+                let newest = record.volumes.get(*id).and_then(|it| it.newest.as_ref());
+                // Backups of the same time have an order only within a repository.
+                let first_ms = time_ms.saturating_add((name == repository).into());
+                newest.is_some_and(|it| (first_ms..own_ms).contains(&it.at_ms))
+            })
+        };
+        match volumes.iter().find(is_overtaken) {
+            None => Ok(()),
+            Some(&id) => Err(Refusal::Conflict(format!(
+                "this backup would have the time of standby volume {}, so restores would prefer an earlier backup of {}: back them up separately",
+                self.volume(oldest)?.name,
+                self.volume(id)?.name
+            ))),
+        }
     }
 
     /// Holds the points of the copies among these volumes. Returns the other volumes.

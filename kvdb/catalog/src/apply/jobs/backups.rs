@@ -71,6 +71,7 @@ impl Catalog {
             (None, None) => self.free_snapshot_name(&format!("backup-{}", number.0), number),
         };
         if point.is_none() {
+            self.check_backup_time(name, volumes)?;
             self.begin_snapshot(&snapshot_name, volumes, Taker::Operator, cause.at_ms)?;
         }
         let task = BackupTask {
