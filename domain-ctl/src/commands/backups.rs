@@ -182,10 +182,15 @@ fn flaw(backup: &Backup) -> &'static str {
 
 fn description(backup: &Backup) -> String {
     let schedules = Vec::from_iter(backup.schedules.iter().map(|it| it.name.clone()));
+    let newer = backup
+        .later_times_ms
+        .iter()
+        .map(|(name, ms)| format!("{name} ({})", timestamp::to_the_second(*ms)));
     let lines = [
         ("ID", backup.id.clone()),
         ("Repository", backup.repository.clone()),
         ("Time", timestamp::to_the_second(backup.time_ms)),
+        ("Newer data", some_of(&Vec::from_iter(newer))),
         (
             "Cluster",
             format!("{} (id {})", backup.cluster, backup.cluster_id),

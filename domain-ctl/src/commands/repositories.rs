@@ -151,8 +151,11 @@ pub fn prune(client: &Client, what: Prune) -> Result<(), Failure> {
         reason: manner.reason.clone(),
     };
     let begun = client.call(&endpoints::prune_repository(&name, &wanted))?;
-    jobs::conclude(client, begun, manner.patience(), |_| {
-        format!("Repository {name} pruned successfully")
+    jobs::conclude(client, begun, manner.patience(), |job| {
+        match job.summary.starts_with(PruneRepository::POSTPONED) {
+            true => format!("The prune of repository {name} is postponed"),
+            false => format!("Repository {name} pruned successfully"),
+        }
     })
 }
 

@@ -15,6 +15,9 @@ pub struct Backup {
     pub repository: String,
     /// The time whose content it holds, in ms since 1970.
     pub time_ms: u64,
+    /// By name: the times of the volumes whose data is newer than `time_ms`. A backup has the time of its oldest data, which may be a far copy's.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub later_times_ms: BTreeMap<String, u64>,
     /// The name of the cluster that wrote it.
     pub cluster: String,
     /// That cluster's ID.
@@ -217,6 +220,24 @@ pub struct BackupChoice {
 }
 
 impl Backup {
+    /// The time of one volume's data.
+    #[must_use]
+    pub fn volume_time_ms(&self, name: &str) -> u64 {
+        self.later_times_ms
+            .get(name)
+            .copied()
+            .unwrap_or(self.time_ms)
+    }
+
+    /// The time of its newest data.
+    #[must_use]
+    pub fn newest_time_ms(&self) -> u64 {
+        self.later_times_ms
+            .values()
+            .copied()
+            .fold(self.time_ms, u64::max)
+    }
+
     /// Its volume of this name.
     #[must_use]
     pub fn volume(&self, name: &str) -> Option<&BackupVolume> {

@@ -184,6 +184,11 @@ pub struct PruneRepository {
     pub reason: String,
 }
 
+impl PruneRepository {
+    /// Begins the summary of a job that had to keep everything.
+    pub const POSTPONED: &str = "deleted nothing, because a missing backup may need any data";
+}
+
 /// Makes this cluster the writer of a backup set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -246,16 +246,14 @@ impl<I: Image> Run<'_, I> {
         let mut expected = self.request.snapshot.clone();
         expected.snapshot_id = parent.base_snapshot_id;
         // `restic tag` gives a backup another id, so any backup of the base snapshot will do.
-        let candidates = backups.iter().filter(|it| {
-            it.manifest.backup.snapshot == expected && it.manifest.backup.time_ms == parent.time_ms
-        });
+        let candidates = backups
+            .iter()
+            .filter(|it| it.manifest.backup.snapshot == expected);
         let candidates = candidates.filter_map(|stored| {
-            let number = stored
-                .manifest
-                .backup
-                .volumes
-                .iter()
-                .position(|it| it.id == volume.description.id)?;
+            let backup = &stored.manifest.backup;
+            let number = backup.volumes.iter().position(|it| {
+                it.id == volume.description.id && backup.volume_time_ms(&it.name) == parent.time_ms
+            })?;
             Some((stored, number))
         });
         let Some((stored, number)) =
@@ -331,6 +329,7 @@ impl<I: Image> Run<'_, I> {
                 labels: files.labels,
                 files: request.staged.as_ref().map(|_| files.count as u64),
                 time_ms: request.time_ms,
+                later_times_ms: request.later_times_ms.clone(),
                 begun_ms: request.begun_ms,
                 cluster_name: request.cluster_name.clone(),
                 snapshot: request.snapshot.clone(),

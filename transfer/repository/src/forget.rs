@@ -102,8 +102,14 @@ fn newest_of_volumes(listed: &[Stored]) -> BTreeSet<String> {
     let mut newest = BTreeMap::new();
     for backup in listed.iter().map(|it| &it.manifest.backup) {
         for volume in &backup.volumes {
-            newest.insert((backup.snapshot.cluster_id, volume.id), &backup.id);
+            let version = (backup.volume_time_ms(&volume.name), &backup.id);
+            let known = newest
+                .entry((backup.snapshot.cluster_id, volume.id))
+                .or_insert(version);
+            if version.0 >= known.0 {
+                *known = version;
+            }
         }
     }
-    newest.into_values().cloned().collect()
+    newest.into_values().map(|it| it.1.clone()).collect()
 }

@@ -36,6 +36,9 @@ pub struct Backup {
     pub id: String,
     /// The point in time, since 1970.
     pub time_ms: u64,
+    /// By name: the times of the volumes whose data is newer than `time_ms`. A backup has the time of its oldest data, which may be a far copy's.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub later_times_ms: BTreeMap<String, u64>,
     /// When its job began, which may be long after that. Zero from version 0.3.
     #[serde(default)]
     pub begun_ms: u64,
@@ -79,6 +82,17 @@ pub struct Backup {
     pub stored_bytes: u64,
     /// Bytes of trees and index files.
     pub metadata_bytes: u64,
+}
+
+impl Backup {
+    /// The time of one volume's data.
+    #[must_use]
+    pub fn volume_time_ms(&self, name: &str) -> u64 {
+        self.later_times_ms
+            .get(name)
+            .copied()
+            .unwrap_or(self.time_ms)
+    }
 }
 
 /// A released format: fields are only added, with defaults.

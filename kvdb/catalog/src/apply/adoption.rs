@@ -190,6 +190,7 @@ impl Catalog {
                 is_deleted: false,
                 holds: [].into(),
                 original_ms: None,
+                later_times: [].into(),
                 provenances: [].into(),
             },
         };

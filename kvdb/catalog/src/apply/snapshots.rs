@@ -56,9 +56,9 @@ impl Catalog {
         if let Some(failed) = namesake {
             self.snapshots.remove(failed);
         }
-        let created_ms = match taker {
-            Taker::FinishedIntake => at_ms,
-            _ => self.data_time_ms(volumes, at_ms),
+        let (created_ms, later_times) = match taker {
+            Taker::FinishedIntake => (at_ms, [].into()),
+            _ => self.data_times(volumes, at_ms),
         };
         let record = SnapshotRecord {
             name: name.to_owned(),
@@ -72,6 +72,7 @@ impl Catalog {
             is_deleted: false,
             holds: [].into(),
             original_ms: (created_ms != at_ms).then_some(at_ms),
+            later_times,
             provenances: [].into(),
         };
         self.snapshots.insert(id, record);
@@ -252,8 +253,9 @@ impl Catalog {
                 && attempt < Catalog::ATTEMPTS_MAX - 1
                 && let Ok(new) = self.cut_again(id, attempt + 1)
             {
-                let created_ms = self.data_time_ms(&volumes, at_ms);
-                self.snapshots.edit(new, |it| it.created_ms = created_ms);
+                let times = self.data_times(&volumes, at_ms);
+                self.snapshots
+                    .edit(new, |it| (it.created_ms, it.later_times) = times);
                 self.date_cutting_point(&record.name, at_ms);
             } else {
                 self.fail_snapshot(

@@ -91,6 +91,7 @@ struct FourthLevel {
     original_times: BTreeMap<SnapshotId, u64>,
     schedule_rates: BTreeMap<String, u64>,
     repository_health: BTreeMap<String, crate::RepositoryHealth>,
+    later_times: BTreeMap<SnapshotId, BTreeMap<VolumeId, u64>>,
 }
 
 impl FourthLevel {
@@ -110,6 +111,9 @@ impl FourthLevel {
             identities: column(volumes, |it| it.identity),
             restored_from: column(volumes, |it| it.restored_from),
             original_times: column(&catalog.snapshots, |it| it.original_ms),
+            later_times: column(&catalog.snapshots, |it| {
+                Some(it.later_times.clone()).filter(|it| !it.is_empty())
+            }),
             schedule_rates: (catalog.schedules.iter())
                 .filter_map(|(name, it)| Some((name.clone(), it.bytes_per_second_max?)))
                 .collect(),
@@ -231,6 +235,7 @@ impl Additions {
             snapshot.holds = self.third.holds.remove(id).unwrap_or_default();
             snapshot.provenances = self.third.provenances.remove(id).unwrap_or_default();
             snapshot.original_ms = self.fourth.original_times.remove(id);
+            snapshot.later_times = self.fourth.later_times.remove(id).unwrap_or_default();
             let mut owners = self.fourth.hold_owners.remove(id).unwrap_or_default();
             for (tag, hold) in &mut snapshot.holds {
                 hold.owner = owners.remove(tag);

@@ -31,6 +31,9 @@ pub struct SnapshotRecord {
     /// A cluster that was rolled back uses its snapshots' ids again. Stored like `holds`.
     #[serde(skip)]
     pub original_ms: Option<u64>,
+    /// The times of the members whose data is newer than `created_ms`, which a far copy has set back. Stored like `holds`.
+    #[serde(skip)]
+    pub later_times: BTreeMap<VolumeId, u64>,
 }
 
 /// Keeps a snapshot from being deleted, and its deleted volumes from being erased.

@@ -154,8 +154,12 @@ pub(super) fn candidates<'a>(
 }
 
 /// Drops the versions that are too new for the choice.
-pub(super) fn apply(choice: &BackupChoice, history: &mut Vec<Version<'_>>) {
-    history.retain(|it| choice.as_of_ms.is_none_or(|ms| it.backup.time_ms <= ms));
+pub(super) fn apply<'a>(
+    choice: &BackupChoice,
+    history: &mut Vec<Version<'a>>,
+    time_ms: impl Fn(&Version<'a>) -> u64,
+) {
+    history.retain(|it| choice.as_of_ms.is_none_or(|ms| time_ms(it) <= ms));
     history.truncate(history.len().saturating_sub(choice.previous as usize));
 }
 
@@ -189,8 +193,15 @@ pub(super) fn for_restore<'a>(
         let ids = BTreeSet::from_iter(history.iter().map(|it| &it.backup.id));
         common.retain(|it| ids.contains(&it.backup.id));
     }
-    let times = Vec::from_iter(common.iter().map(|it| it.backup.time_ms));
-    apply(choice, &mut common);
+    let newest_ms = |it: &Version<'_>| {
+        names
+            .iter()
+            .map(|name| it.backup.volume_time_ms(name))
+            .fold(0, u64::max)
+    };
+    common.sort_by_cached_key(newest_ms);
+    let times = Vec::from_iter(common.iter().map(newest_ms));
+    apply(choice, &mut common, newest_ms);
     let backup = common
         .last()
         .ok_or_else(|| none_eligible(&times, choice, &names))?

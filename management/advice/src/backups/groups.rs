@@ -57,7 +57,11 @@ pub fn align(histories: &mut Histories<'_>, skipped: &[&str]) -> Result<Vec<Stri
                 continue;
             };
             let partner = &partner.volume.name;
-            if newest.time_ms.saturating_sub(group.time_ms) > SETBACK_MS_MAX {
+            if newest
+                .volume_time_ms(name)
+                .saturating_sub(group.volume_time_ms(name))
+                > SETBACK_MS_MAX
+            {
                 return Err(conflict(name, newest, partner, group));
             }
             notes.push(format!("{name} returns from the same point as {partner}; --split-groups takes its newer {}", describe(newest)));
@@ -73,7 +77,7 @@ pub fn by_backup<'a>(histories: &Histories<'a>) -> BTreeMap<(u64, &'a str), Vec<
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for &chosen in histories.values().filter_map(|it| it.last()) {
         groups
-            .entry((chosen.backup.time_ms, chosen.backup.id.as_str()))
+            .entry((chosen.backup.newest_time_ms(), chosen.backup.id.as_str()))
             .or_default()
             .push(chosen);
     }

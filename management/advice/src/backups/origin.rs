@@ -39,6 +39,9 @@ pub fn by_name<'a>(
                 .push(Version { backup, volume });
         }
     }
+    for history in versions.values_mut() {
+        history.sort_by_key(Version::time_ms);
+    }
     versions
 }
 
@@ -202,6 +205,11 @@ pub fn describe(backup: &Backup) -> String {
 }
 
 impl Version<'_> {
+    /// The time of its data.
+    pub fn time_ms(&self) -> u64 {
+        self.backup.volume_time_ms(&self.volume.name)
+    }
+
     /// Zero stands for what version 0.3 does not tell.
     pub fn identity(&self) -> VolumeIdentity {
         let stored = self

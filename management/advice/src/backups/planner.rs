@@ -98,7 +98,7 @@ fn everything<'a>(
             Err(_) if is_taken => Vec::new(),
             history => history?,
         };
-        choice::apply(&wanted.restore.backup, &mut history);
+        choice::apply(&wanted.restore.backup, &mut history, Version::time_ms);
         // A backup with files has no schedules, and must not hide an older one that has them.
         newest.extend(
             history
@@ -142,7 +142,7 @@ fn everything<'a>(
     }
     taken.iter().for_each(|it| _ = histories.remove(it));
     let mut clusters = BTreeSet::new();
-    newest.sort_by_key(|it| Reverse(it.time_ms));
+    newest.sort_by_key(|it| Reverse(it.newest_time_ms()));
     newest.retain(|it| clusters.insert(&it.cluster_id));
     plan.schedules_from = newest.iter().map(|it| it.id.clone()).collect();
     Ok(histories)

@@ -140,7 +140,10 @@ pub(super) fn from_versions(
     let answer = BackupRestoreBegun {
         job: String::new(),
         backup: backup.id.clone(),
-        time_ms: backup.time_ms,
+        time_ms: sources
+            .iter()
+            .map(Version::time_ms)
+            .fold(u64::MAX, u64::min),
         cluster: backup.cluster.clone(),
         volumes: wanted.volumes.iter().map(|it| it.name.clone()).collect(),
         before: None,
@@ -158,7 +161,10 @@ fn missing_note(catalog: &Catalog, chosen: Version<'_>, listed: &[Version<'_>]) 
     );
     let newest_ms = record.volumes.get(&id)?.newest.as_ref().map(|it| it.at_ms);
     let newest_ms = newest_ms.max(record.health.lost.get(&id).copied())?;
-    (newest_ms > chosen.backup.time_ms && listed.iter().all(|it| it.backup.time_ms != newest_ms)).then(|| format!("the newest backup of {name}, of {}, is missing, so an older one is used: run domain-ctl check repository {repository}", timestamp::to_the_second(newest_ms)))
+    let is_missing =
+        newest_ms > chosen.time_ms() && listed.iter().all(|it| it.time_ms() != newest_ms);
+    let time = timestamp::to_the_second(newest_ms);
+    is_missing.then(|| format!("the newest backup of {name}, of {time}, is missing, so an older one is used: run domain-ctl check repository {repository}"))
 }
 
 /// Adds what the catalog has chosen for the job.

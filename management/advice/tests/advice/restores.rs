@@ -241,3 +241,21 @@ fn no_client_is_disconnected_for_a_damaged_backup() {
         "db@1"
     );
 }
+
+#[test]
+fn a_restore_of_all_volumes_goes_by_each_volumes_own_time() {
+    let mixed = Backup {
+        later_times_ms: [("db".to_owned(), 3 * 3_600_000)].into(),
+        ..backup(1, PROD, &[DB, WAL])
+    };
+    let (empty, all) = (Catalog::default(), [mixed, backup(2, PROD, &[DB])]);
+    assert_eq!(
+        chosen(&empty, &all, |it| it.split_groups = true),
+        "db@1 wal@1"
+    );
+    assert_eq!(
+        chosen(&empty, &all, |it| it.restore.backup.as_of_ms =
+            Some(2 * 3_600_000)),
+        "db@2 wal@1"
+    );
+}

@@ -218,7 +218,7 @@ impl Schedule<'_> {
                 );
                 found.volumes = others;
             }
-            // A snapshot has the time of its oldest data, which would hide the other volumes' newest state from restores and keep rules.
+            // A snapshot has the time of its oldest data, which would hide the other volumes' newest state from keep rules.
             let (old, current): (BTreeSet<_>, BTreeSet<_>) =
                 without_points(view.catalog, &found.volumes)
                     .iter()

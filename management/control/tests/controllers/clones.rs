@@ -21,6 +21,7 @@ fn extend(catalog: &mut Catalog) -> Answer {
     let record = SnapshotRecord {
         holds: [].into(),
         original_ms: None,
+        later_times: [].into(),
         provenances: [].into(),
         name: format!("s{}", volume.0),
         created_ms: 0,

@@ -161,7 +161,7 @@ fn the_status_warns_while_prunes_are_postponed() {
     let (cluster, store, _) = backed_up();
     store.restic(&["forget", "--prune", &backups(&cluster)[0].id]);
     let warns = || cluster.domain_ctl(&["status"]).out.contains("last prune");
-    run(&cluster, "prune repository offsite");
+    assert!(run(&cluster, "prune repository offsite").contains("is postponed"));
     wait_until("the status warns", SOON, || warns().then_some(()));
     run(&cluster, "delete backup missing --repository offsite");
     run(&cluster, "prune repository offsite");

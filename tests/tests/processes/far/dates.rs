@@ -3,7 +3,7 @@
 use super::steps::*;
 use crate::processes::backups::store::{Store, back_up, backups};
 use crate::processes::export::export;
-use isthmus_api::Snapshot;
+use isthmus_api::{CreateBackup, ObservedJob, Snapshot, timestamp};
 
 /// The receiver has a repository, a copy and the volume `own`.
 fn receiver() -> (Pair, Store) {
@@ -27,12 +27,54 @@ fn backups_of_one_time_are_listed_in_the_order_of_their_snapshots() {
     assert_eq!(listed, taken.map(|it| it.id));
 }
 
+/// Restores `own` under a new name, and returns its content.
+fn restored(cluster: &Cluster, name: &str, flags: &str) -> blake3::Hash {
+    let line = format!("restore volume {name} --volume own --repository offsite --wait {flags}");
+    run(cluster, line.trim());
+    content(cluster, Node::A1, name)
+}
+
 #[test]
-fn a_copy_may_not_date_another_volume_before_its_last_backup() {
+fn a_volume_keeps_its_own_time_in_a_backup_with_an_older_copy() {
     let (pair, _store) = receiver();
-    back_up(&pair.far, &["own"]);
-    let said = refused(&pair.far, "backup volume demo own --repository offsite");
-    assert_says(&said, "back them up separately");
+    let far = &pair.far;
+    let (alone, old) = (back_up(far, &["own"]), content(far, Node::A1, "own"));
+    write(far, Node::A1, "own", (0, MIB), 1);
+    let mixed = back_up(far, &[DEMO, "own"]);
+    assert!(mixed.time_ms < alone.time_ms);
+    assert_eq!(restored(far, "newest", ""), content(far, Node::A1, "own"));
+    let second = timestamp::to_the_second(alone.time_ms)
+        .replace(" UTC", "")
+        .replace(' ', "T");
+    let as_of = format!("--as-of {second}.{:03}Z", alone.time_ms % 1000);
+    assert_eq!(restored(far, "earlier", &as_of), old);
+
+    let newest_ms = || far.volume("own").unwrap().newest_backup.unwrap().time_ms;
+    let own_ms = newest_ms();
+    assert!(own_ms > alone.time_ms);
+    let next = back_up(far, &["own"]);
+    assert_eq!(next.read_bytes, 0);
+    run(far, &format!("delete backup {}", next.id));
+    assert_eq!(newest_ms(), own_ms);
+}
+
+#[test]
+fn a_snapshot_with_an_older_copy_keeps_its_volumes_times_for_a_later_backup() {
+    let (pair, _store) = receiver();
+    let far = &pair.far;
+    back_up(far, &["own"]);
+    write(far, Node::A1, "own", (0, MIB), 1);
+    run(far, "create snapshot both --volume demo --volume own");
+    run(far, "hold snapshot both");
+    let wanted = CreateBackup {
+        repository: "offsite".into(),
+        snapshot: Some("both".into()),
+        ..CreateBackup::default()
+    };
+    let begun: ObservedJob =
+        tests::http::post(far.addresses(Node::A1).api(), "/v1/backups", &wanted).unwrap();
+    run(far, &format!("describe job {} --wait", begun.job.id));
+    assert_eq!(restored(far, "newest", ""), content(far, Node::A1, "own"));
 }
 
 #[test]

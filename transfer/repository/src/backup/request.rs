@@ -18,6 +18,8 @@ pub struct BackupRequest<I> {
     pub token: String,
     /// The point in time, since 1970.
     pub time_ms: u64,
+    /// By name: the times of the volumes whose data is newer than that.
+    pub later_times_ms: BTreeMap<String, u64>,
     /// When its job began.
     pub begun_ms: u64,
     /// Becomes the snapshot's host name.
@@ -61,7 +63,7 @@ pub struct Parent {
     pub backup_id: String,
     /// The snapshot that it was made from.
     pub base_snapshot_id: u64,
-    /// Its time. A cluster that was rolled back uses its snapshots' ids again.
+    /// The volume's time in it. A cluster that was rolled back uses its snapshots' ids again.
     pub time_ms: u64,
 }
 

@@ -180,6 +180,7 @@ pub fn request<I: Image>(image: I, number: u64, parent: Option<&Backup>) -> Back
         staged: None,
         left_out: [].into(),
         cluster_volumes: vec![],
+        later_times_ms: [].into(),
         is_compatible: false,
     }
 }

@@ -3,7 +3,7 @@
 use super::attempt::{Attempt, Worker, confirmed};
 use crate::repositories::health::vanished;
 use crate::repositories::writers::is_client_set;
-use isthmus_api::size;
+use isthmus_api::{PruneRepository, size};
 use isthmus_catalog::{
     BackupPoint, Level, RepositoryTask, TaskFindings, TaskResult, VolumeIdentity,
 };
@@ -147,7 +147,8 @@ pub async fn prune(attempt: &Attempt, findings: &mut TaskFindings) -> Result<Tas
     if report.is_postponed {
         findings.is_postponed = attempt.catalog.level >= Level::FOURTH;
         let summary = format!(
-            "deleted nothing, because a missing backup may need any data for 30 days; put its files back, or run domain-ctl delete backup missing --repository {}",
+            "{} for 30 days; put its files back, or run domain-ctl delete backup missing --repository {}",
+            PruneRepository::POSTPONED,
             attempt.name
         );
         return result(attempt, summary).await;
@@ -327,14 +328,17 @@ fn newest(
                 .as_ref()
                 .map_or(it.name == *name, |it| *it == identity)
     };
-    let found = backups.iter().rfind(|it| {
-        it.snapshot.cluster_id == catalog.cluster_id
-            && it.volumes.iter().any(|it| is_it(it))
-            && is_usable(it, volume)
-    })?;
+    let own = backups
+        .iter()
+        .filter(|it| it.snapshot.cluster_id == catalog.cluster_id);
+    let versions = own.filter_map(|backup| {
+        let stored = backup.volumes.iter().find(|it| is_it(it))?;
+        is_usable(backup, volume).then(|| (backup.volume_time_ms(&stored.name), &backup.id))
+    });
+    let (at_ms, id) = versions.max_by_key(|it| it.0)?;
     Some(BackupPoint {
-        id: found.id.clone(),
-        at_ms: found.time_ms,
+        id: id.clone(),
+        at_ms,
     })
 }
 

@@ -125,6 +125,14 @@ fn request(
                 }),
         })
     });
+    let later_times = task.volumes.iter().filter_map(|id| {
+        let time_ms = *catalog
+            .snapshots
+            .get(&task.snapshot?)?
+            .later_times
+            .get(id)?;
+        Some((catalog.volumes.get(id)?.name.clone(), time_ms))
+    });
     let is_own = task.files.is_none() && !attempt.name.starts_with(TENANTS_PREFIX);
     let schedules = is_own.then(|| saved_schedules(catalog, &attempt.name));
     // A catalog that is too large to be saved must not stop the volumes' backup.
@@ -148,6 +156,7 @@ fn request(
             ),
         },
         time_ms,
+        later_times_ms: later_times.collect(),
         begun_ms: attempt.record.begun_ms,
         cluster_name: catalog.cluster_name.clone(),
         snapshot: SnapshotIdentity {

@@ -102,6 +102,7 @@ fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: b
         id: backup.id,
         repository: repository.to_owned(),
         time_ms: backup.time_ms,
+        later_times_ms: backup.later_times_ms,
         cluster: backup.cluster_name,
         cluster_id: format!("{:016x}", backup.snapshot.cluster_id),
         set: backup.set,

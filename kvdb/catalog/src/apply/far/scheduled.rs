@@ -35,7 +35,6 @@ impl Catalog {
     /// A time that is not after a far copy's data. If no point tells, it is that of the copy's creation.
     fn copy_time_ms(&self, id: VolumeId) -> Option<u64> {
         let record = self.protection_of_copy(id)?;
-
         let is_present =
             |it: &PointRecord| matches!(record.flaw(*it), None | Some(Flaw::Damaged(..)));
         let point = self
@@ -78,41 +77,17 @@ impl Catalog {
         })
     }
 
-    /// The time of a snapshot of these volumes that is taken now: no later than the data of any of them.
-    pub(in crate::apply) fn data_time_ms(&self, volumes: &BTreeSet<VolumeId>, at_ms: u64) -> u64 {
-        let times = volumes.iter().filter_map(|it| self.old_data_time_ms(*it));
-        times.fold(at_ms, u64::min)
-    }
-
-    /// Refuses a backup in which one volume's old data would date another volume before its last backup. Restores would prefer that one.
-    pub(in crate::apply) fn check_backup_time(
+    /// For a snapshot of these volumes that is taken now: the time of its oldest data, and [`SnapshotRecord::later_times`].
+    pub(in crate::apply) fn data_times(
         &self,
-        repository: &str,
         volumes: &BTreeSet<VolumeId>,
-    ) -> Result<(), Refusal> {
-        let times = volumes
-            .iter()
-            .filter_map(|it| Some((self.old_data_time_ms(*it)?, *it)));
-        let Some((time_ms, oldest)) = times.min() else {
-            return Ok(());
-        };
-        let is_overtaken = |id: &&VolumeId| {
-            let own_ms = self.old_data_time_ms(**id).unwrap_or(u64::MAX);
-            self.repositories.iter().any(|(name, record)| {
-                let newest = record.volumes.get(*id).and_then(|it| it.newest.as_ref());
-                // Backups of the same time have an order only within a repository.
-                let first_ms = time_ms.saturating_add((name == repository).into());
-                newest.is_some_and(|it| (first_ms..own_ms).contains(&it.at_ms))
-            })
-        };
-        match volumes.iter().find(is_overtaken) {
-            None => Ok(()),
-            Some(&id) => Err(Refusal::Conflict(format!(
-                "this backup would have the time of standby volume {}, so restores would prefer an earlier backup of {}: back them up separately",
-                self.volume(oldest)?.name,
-                self.volume(id)?.name
-            ))),
-        }
+        at_ms: u64,
+    ) -> (u64, BTreeMap<VolumeId, u64>) {
+        let time_ms = |id| self.old_data_time_ms(id).map_or(at_ms, |it| it.min(at_ms));
+        let mut times = BTreeMap::from_iter(volumes.iter().map(|id| (*id, time_ms(*id))));
+        let oldest_ms = times.values().copied().fold(at_ms, u64::min);
+        times.retain(|_, it| *it > oldest_ms);
+        (oldest_ms, times)
     }
 
     /// Holds the points of the copies among these volumes. Returns the other volumes.

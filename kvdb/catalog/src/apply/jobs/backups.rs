@@ -71,7 +71,6 @@ impl Catalog {
             (None, None) => self.free_snapshot_name(&format!("backup-{}", number.0), number),
         };
         if point.is_none() {
-            self.check_backup_time(name, volumes)?;
             self.begin_snapshot(&snapshot_name, volumes, Taker::Operator, cause.at_ms)?;
         }
         let task = BackupTask {
@@ -233,26 +232,29 @@ impl Catalog {
         let Some(snapshot) = task.snapshot.and_then(|it| self.snapshots.get(&it)) else {
             return;
         };
-        let point = BackupPoint {
-            id: id.to_owned(),
-            at_ms: snapshot.created_ms,
-        };
+        let (created_ms, later_times) = (snapshot.created_ms, snapshot.later_times.clone());
         let base = (task.snapshot).filter(|_| self.hold_count() <= HOLDS_WITH_BASES_MAX);
         self.edit_health(name, |it| {
             task.volumes.iter().for_each(|id| _ = it.lost.remove(id))
         });
         let mut replaced = BTreeSet::new();
-        self.edit_backups(name, &task.volumes, |backups| {
-            backups.failed = None;
-            // An older snapshot may be backed up after a newer one.
-            if backups.base > task.snapshot {
-                return;
-            }
-            replaced.extend(std::mem::replace(&mut backups.base, base));
-            if backups.newest.is_none() || !Mutation::AdvanceBaseAlone.is_on() {
-                backups.newest = Some(point.clone());
-            }
-        });
+        for volume in &task.volumes {
+            let at_ms = later_times.get(volume).copied().unwrap_or(created_ms);
+            self.edit_backups(name, &[*volume], |backups| {
+                backups.failed = None;
+                // An older snapshot may be backed up after a newer one.
+                if backups.base > task.snapshot {
+                    return;
+                }
+                replaced.extend(std::mem::replace(&mut backups.base, base));
+                if backups.newest.is_none() || !Mutation::AdvanceBaseAlone.is_on() {
+                    backups.newest = Some(BackupPoint {
+                        id: id.to_owned(),
+                        at_ms,
+                    });
+                }
+            });
+        }
         if !Mutation::KeepReplacedBase.is_on() {
             self.release_backup_snapshots(news, replaced);
         }

@@ -36,6 +36,7 @@ fn upgraded_receiver() -> Catalog {
             is_deleted: false,
             holds: [].into(),
             original_ms: None,
+            later_times: [].into(),
             provenances: [(DB, provenance)].into(),
         };
         catalog.snapshots.insert(snapshot, record);
