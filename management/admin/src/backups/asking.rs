@@ -5,7 +5,7 @@ use crate::errors::HttpError;
 use isthmus_advice::backups::jobs::words;
 use isthmus_advice::facts::Facts;
 use isthmus_advice::observation::reports;
-use isthmus_api::{ApiError, BackupList};
+use isthmus_api::{ApiError, Backup, BackupList};
 use isthmus_control::jobs::repository::able_nodes;
 use isthmus_engine::NodeId;
 use isthmusd_workers::repositories::messages::{RepositoryCall, RepositoryReply};
@@ -129,12 +129,36 @@ async fn list_one(
         };
         volumes.add_to(&mut items);
         let is_last = !has_more || items.is_empty();
-        after = items.last().map(|it| (it.time_ms, it.id.clone()));
+        after = cursor(&items);
         items.retain(|it| seen.insert(it.id.clone()));
         list.items.extend(items);
         (list.foreign, list.unreadable) = (foreign, unreadable);
         if is_last {
             return Ok(list);
         }
+    }
+}
+
+/// Another node may send the next page, and version 0.3 orders the backups of one time differently. So it begins with the last time again,
+/// unless that would repeat the whole page.
+fn cursor(page: &[Backup]) -> Option<(u64, String)> {
+    let (first, last) = page.first().zip(page.last())?;
+    let id = (first.time_ms == last.time_ms).then(|| last.id.clone());
+    Some((last.time_ms, id.unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_orders_by_id_continues_a_listing_without_a_gap() {
+        let page = [(1, "d"), (2, "c")].map(|(time_ms, id)| Backup {
+            time_ms,
+            id: id.to_owned(),
+            ..Backup::default()
+        });
+        assert!(cursor(&page).unwrap() < (2, "a".to_owned()));
+        assert_eq!(cursor(&page[1..]), Some((2, "c".to_owned())));
     }
 }
