@@ -44,6 +44,7 @@ pub async fn run(world: Handle) {
     detach(async move {
         tokio::join!(first.set_up(true), first.other().set_up_alone());
     });
+    let mut deletions = Vec::new();
     for PlannedStep { at_us, side, step } in world.with(|it| it.plan.steps.clone()).await {
         sleep_until(at_us).await;
         let end = world.with(move |world| {
@@ -55,9 +56,18 @@ pub async fn run(world: Handle) {
             world: world.clone(),
             end: end.await,
         };
-        detach(async move { _ = operator.take(step).await });
+        let (is_running, ended) = tokio::sync::oneshot::channel::<()>();
+        deletions.extend(matches!(step, Step::Forget).then_some(ended));
+        detach(async move {
+            operator.take(step).await;
+            drop(is_running);
+        });
     }
     sleep_until(world.with(|it| it.plan.setup.faults_end_us).await).await;
+    // A slow store delays them. No check can know of a backup that the other cluster deletes afterwards.
+    for ended in deletions {
+        _ = ended.await;
+    }
     settling::run(&world).await;
     world.with(|it| it.is_over = true).await;
 }
