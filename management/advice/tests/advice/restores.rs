@@ -244,10 +244,7 @@ fn no_client_is_disconnected_for_a_damaged_backup() {
 
 #[test]
 fn a_restore_of_all_volumes_goes_by_each_volumes_own_time() {
-    let mixed = Backup {
-        later_times_ms: [("db".to_owned(), 3 * 3_600_000)].into(),
-        ..backup(1, PROD, &[DB, WAL])
-    };
+    let mixed = with_far_copy(3);
     let (empty, all) = (Catalog::default(), [mixed, backup(2, PROD, &[DB])]);
     assert_eq!(
         chosen(&empty, &all, |it| it.split_groups = true),
@@ -258,4 +255,26 @@ fn a_restore_of_all_volumes_goes_by_each_volumes_own_time() {
             Some(2 * 3_600_000)),
         "db@2 wal@1"
     );
+}
+
+/// `wal` is a far copy of the first hour, and `db` is from this hour.
+fn with_far_copy(hour: u64) -> Backup {
+    Backup {
+        later_times_ms: [("db".to_owned(), hour * 3_600_000)].into(),
+        ..backup(1, PROD, &[DB, WAL])
+    }
+}
+
+#[test]
+fn a_far_copys_age_does_not_count_as_its_groups_setback() {
+    let all = [with_far_copy(99), backup(100, PROD, &[DB])];
+    assert_eq!(chosen(&Catalog::default(), &all, |_| ()), "db@1 wal@1");
+}
+
+#[test]
+fn a_far_copys_age_does_not_hide_a_conflict_between_groups() {
+    let mut older = backup(2, PROD, &[DB, 3]);
+    Arc::make_mut(&mut older.volumes[1]).name = "logs".into();
+    let advice = chosen(&Catalog::default(), &[with_far_copy(3), older], |_| ());
+    assert!(advice.contains("--split-groups"), "{advice}");
 }

@@ -176,3 +176,19 @@ async fn the_lost_trees_of_a_deleted_backup_postpone_no_prune() {
     assert_eq!(prune(&repository).await.unwrap().deleted_packs, 1);
     assert!(site.files("isthmus/forgotten").is_empty());
 }
+
+#[tokio::test]
+async fn the_deletion_of_a_newest_backup_is_recorded_although_it_has_a_far_copys_time() {
+    let site = Site::folder();
+    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+    let first = back_up(&repository, &mut disk, 1, None).await;
+    let mixed = BackupRequest {
+        time_ms: first.time_ms - 1000,
+        later_times_ms: [("v".into(), first.time_ms + 1000)].into(),
+        ..request(disk, 2, None)
+    };
+    let newest = repository.backup(mixed, &Meter::default()).await.unwrap();
+    forget(&repository, &newest).await;
+    let record = site.root.join("isthmus/forgotten").join(&newest.id);
+    assert_eq!(site.files("isthmus/forgotten"), [record]);
+}
