@@ -390,6 +390,10 @@ impl<R: Runtime> Shared<R> {
             // Just elected, it may not have applied the rise yet.
             return Reply::Failed(format!("the cluster is at level {}", self.catalog().level));
         }
+        // Retries would pile up, and then fill the healthy members' journals with entries that no snapshot can replace yet.
+        if self.is_log_stalled() {
+            return Reply::Failed("the disk of kvdb's leader hangs".to_owned());
+        }
         let mut written = self.raft.client_write(Proposal(request.clone())).await;
         if let Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) = &written
             && to.reason == ForwardReason::LeaseExpired

@@ -147,12 +147,16 @@ impl<R: Runtime> Shared<R> {
         self.config.member()
     }
 
+    pub(crate) fn is_log_stalled(&self) -> bool {
+        // A replica leaves a hung disk after 8 s, and that commit may be this log's first write. An election costs little.
+        const AFTER: Duration = Duration::from_secs(3);
+        self.storage.waited() >= Some(AFTER)
+    }
+
     /// Whether this member's log hangs, and the other voters are a majority without it. It then does not act as leader, and its node gets
     /// the catalog from peers.
     pub(crate) fn stands_aside(&self) -> bool {
-        // A replica leaves a hung disk after 8 s, and that commit may be this log's first write. An election costs little.
-        const AFTER: Duration = Duration::from_secs(3);
-        self.storage.waited() >= Some(AFTER) && {
+        self.is_log_stalled() && {
             let (voters, _) = members(&self.raft.metrics().borrow_watched());
             voters.len() >= 3 || !voters.contains(&self.member())
         }
