@@ -98,7 +98,9 @@ impl Catalog {
         if matches!(request.command, Command::Nothing) {
             return Answer::Done;
         }
-        if let Some((_, answer)) = self.answers.iter().rev().find(|(id, _)| *id == request.id) {
+        // Scanning by leaves avoids a tree lookup for each answer.
+        let mut answers = self.answers.leaves().flatten();
+        if let Some((_, answer)) = answers.find(|(id, _)| *id == request.id) {
             return answer.clone();
         }
         let (answer, audit) = match self.execute(request) {

@@ -36,8 +36,10 @@ use serde::de::IgnoredAny;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Volumes that are received at once, each on a connection of its own.
-const VOLUMES_AT_ONCE: usize = 8;
+/// Volumes whose data is received at once, each on a connection of its own.
+const CONNECTIONS_MAX: usize = 8;
+/// The same with those that only wait for their last flush and commit.
+const VOLUMES_AT_ONCE: usize = 24;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How often an image that can't be read is tried, before the worker does without it.
 const READ_TRIES: u32 = 3;
@@ -51,6 +53,7 @@ struct Worker {
     point: PointId,
     pace: Pace,
     room: Room,
+    connections: tokio::sync::Semaphore,
     /// Held while one of its volumes looks for a route.
     route_search: tokio::sync::Mutex<()>,
 }
@@ -128,6 +131,7 @@ impl Worker {
             point,
             pace,
             room,
+            connections: tokio::sync::Semaphore::new(CONNECTIONS_MAX),
             route_search: tokio::sync::Mutex::default(),
         })
     }
@@ -179,6 +183,7 @@ impl Worker {
         id: VolumeId,
         planned: IntakeVolume,
     ) -> Result<(), Error> {
+        let connection = self.connections.acquire().await;
         let before =
             ImageReader::before_intake(&self.own, catalog, id, &planned)?.without_absent_replicas();
         let mut method = match planned.is_new {
@@ -207,7 +212,11 @@ impl Worker {
                 (aborts, unreadable_since) = (0, None);
             }
             let why = match (result, method) {
-                (Ok(()), _) => return Ok(part.writer.done().await?),
+                (Ok(()), _) => {
+                    part.writer.drain().await?;
+                    drop(connection);
+                    return Ok(part.writer.done().await?);
+                }
                 (Err(Error::Stream(StreamError::Aborted(why))), _)
                     if why.starts_with(UNAVAILABLE_PREFIX) =>
                 {

@@ -91,6 +91,15 @@ impl VolumeWriter {
         commit_step(own, *worker, IntakeStep::Done(*volume)).await
     }
 
+    /// Waits until all changes are acknowledged, which frees their memory.
+    ///
+    /// # Errors
+    /// As for any change.
+    pub async fn drain(&mut self) -> Result<(), VolumeError> {
+        self.send_batch().await?;
+        self.wait_until_at_most(0).await
+    }
+
     async fn push(&mut self, change: Change, bytes: u64) -> Result<(), VolumeError> {
         if self.batch.len() == calls::CHANGES_MAX || self.batch_bytes + bytes > calls::BYTES_MAX {
             self.send_batch().await?;
@@ -194,11 +203,9 @@ impl Target for VolumeWriter {
     }
 
     async fn flush(&mut self) -> Result<(), VolumeError> {
-        self.send_batch().await?;
-        self.wait_until_at_most(0).await?;
+        self.drain().await?;
         self.batch.push(Change::Flush);
-        self.send_batch().await?;
-        self.wait_until_at_most(0).await?;
+        self.drain().await?;
         self.acknowledged_by = None;
         Ok(())
     }

@@ -17,6 +17,7 @@ use crate::record::{
 use isthmus_engine::{BLOCK_BYTES, SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 impl Catalog {
     /// The running job that writes content from outside to this volume.
@@ -352,7 +353,7 @@ impl Catalog {
         is_forced: bool,
         at_ms: u64,
     ) -> Option<JobOutcome> {
-        let job = self.jobs.get(id)?.clone();
+        let job = Arc::clone(self.jobs.running.get(&id)?);
         let intake = job.intake()?;
         intake
             .volumes
