@@ -65,12 +65,20 @@ pub(super) fn from_versions(
             backup.id
         ));
     }
+    let time_ms = sources
+        .iter()
+        .map(Version::time_ms)
+        .fold(u64::MAX, u64::min);
     for (target, &version) in wanted.volumes.iter().zip(sources) {
         let (name, source) = (&target.name, version.volume);
         let refusal = |why: String, next: &str| {
             let error = ApiError::new(format!("volume {name} was not restored"));
             Err(Rejection::conflict(error.because(why).next(next)))
         };
+        if version.time_ms() > time_ms {
+            let time = timestamp::to_the_second(version.time_ms());
+            notes.push(format!("volume {name} gets newer data, of {time}"));
+        }
         let namesakes = &all[source.name.as_str()];
         notes.extend(origin::namesake_note(version, namesakes));
         notes.extend(origin::continuation_note(version, namesakes));
@@ -140,10 +148,7 @@ pub(super) fn from_versions(
     let answer = BackupRestoreBegun {
         job: String::new(),
         backup: backup.id.clone(),
-        time_ms: sources
-            .iter()
-            .map(Version::time_ms)
-            .fold(u64::MAX, u64::min),
+        time_ms,
         cluster: backup.cluster.clone(),
         volumes: wanted.volumes.iter().map(|it| it.name.clone()).collect(),
         before: None,

@@ -278,3 +278,24 @@ fn a_far_copys_age_does_not_hide_a_conflict_between_groups() {
     let advice = chosen(&Catalog::default(), &[with_far_copy(3), older], |_| ());
     assert!(advice.contains("--split-groups"), "{advice}");
 }
+
+#[test]
+fn a_plan_shows_the_time_of_a_volume_that_is_newer_than_its_backup() {
+    let list = BackupList {
+        items: vec![with_far_copy(3)],
+        ..BackupList::default()
+    };
+    let (plan, _) = planner::plan(
+        &Catalog::default(),
+        &list,
+        &PlanRestore::default(),
+        u64::MAX / 2,
+    )
+    .unwrap();
+    let shown = format!("{plan:?}");
+    assert!(
+        shown.contains("volume db gets newer data, of 1970-01-01") && shown.contains("03:00:00"),
+        "{shown}"
+    );
+    assert!(!shown.contains("volume wal gets newer data"), "{shown}");
+}

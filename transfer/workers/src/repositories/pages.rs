@@ -80,7 +80,11 @@ fn shown_volume(volume: &VolumeDescription) -> Arc<BackupVolume> {
 }
 
 /// Without its volumes.
-fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: bool) -> Backup {
+fn shown(repository: &str, mut backup: isthmus_repository::Backup, with_schedules: bool) -> Backup {
+    // It may have the time of a volume that was left out.
+    backup
+        .later_times_ms
+        .retain(|name, _| backup.volumes.iter().any(|it| it.name == *name));
     // One that a later version has written may not be understood.
     let saved = backup
         .schedules
@@ -126,6 +130,23 @@ fn shown(repository: &str, backup: isthmus_repository::Backup, with_schedules: b
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_volume_of_the_backup_has_a_time() {
+        let db = VolumeDescription {
+            name: "db".into(),
+            ..Default::default()
+        };
+        let backup = isthmus_repository::Backup {
+            volumes: vec![Arc::new(db)],
+            later_times_ms: [("db".into(), 2), ("left-out".into(), 3)].into(),
+            ..Default::default()
+        };
+        assert_eq!(
+            shown("r", backup, false).later_times_ms,
+            [("db".into(), 2)].into()
+        );
+    }
 
     #[test]
     fn a_page_skips_no_backup_of_the_same_time() {
