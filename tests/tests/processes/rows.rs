@@ -28,7 +28,7 @@ mod peers;
 mod power;
 mod replaced;
 mod restarts;
-mod restored;
+pub mod restored;
 mod returning;
 mod sites;
 mod successors;

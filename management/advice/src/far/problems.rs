@@ -102,6 +102,18 @@ pub(super) fn find(
             format!("run domain-ctl resume protection {name} {place}"),
         );
     }
+    for id in record
+        .volumes(Membership::Current)
+        .filter(|it| catalog.is_lost_copy(*it))
+    {
+        let copy = &catalog.volumes[&id].name;
+        warn(
+            format!("no replica at an active site has its copy {copy}, so no point can arrive"),
+            format!(
+                "if the peer has the volume, run domain-ctl delete volume {copy} here; the next transfer copies it again"
+            ),
+        );
+    }
     if let Some(why) = catalog.describe_newest_flaw(record) {
         warn(
             why,

@@ -1,6 +1,7 @@
 //! One end loses data, and gets it back from the other.
 
 use super::steps::*;
+use crate::processes::rows::restored::{restore, snapshot};
 use std::fs;
 use std::os::unix::fs::FileExt;
 
@@ -154,4 +155,51 @@ fn a_copy_that_only_a_lost_site_had_is_made_again() {
     until_problem(far, "its former copy demo-replaced-1");
     sync_and_compare(near, far, &[DEMO]);
     run(far, "delete volume demo-replaced-1 --now");
+}
+
+#[test]
+fn a_copy_that_a_rollback_has_erased_can_be_deleted_and_is_made_again() {
+    let mut pair =
+        Pair::start(&Options::with_volume(MIB as u64).and_volume("logs", MIB as u64, &[]));
+    write(&pair.near, Node::A1, DEMO, (0, MIB), 1);
+    write(&pair.near, Node::A1, "logs", (0, MIB), 2);
+    protect(&pair, "--volume logs");
+    sync(&pair.near, &pair.far);
+    snapshot(&pair.far, Node::A1);
+    pair.far.stop_node(Node::B1);
+    run(
+        &pair.near,
+        "set protection shop --volume logs --volume demo",
+    );
+    let last = sync(&pair.near, &pair.far).far_point;
+    run(&pair.far, "suspend protection shop");
+    restore(&mut pair.far, &[Node::A1]);
+    pair.far.start_node(Node::B1);
+
+    let Pair { near, far } = &pair;
+    until_problem(far, "no replica at an active site has its copy demo");
+    assert_says(&refused(far, "delete volume logs"), "is a far copy");
+    far.until_done(
+        &[
+            "recover",
+            "volume",
+            "logs",
+            "--from",
+            "b1",
+            "--accept-data-loss",
+        ],
+        SOON,
+    );
+    run(far, "delete volume demo");
+    // The points have been inspected again once an older one counts.
+    let shown = until(far, |it| it.far_point.is_some());
+    assert_ne!(shown.far_point, last);
+    assert_says(
+        &format!("{shown:?}"),
+        "no in-sync replica of volume demo has it",
+    );
+    run(far, "resume protection shop");
+    until(far, |it| it.far_point == last);
+    until(near, |it| it.far_point == last && !it.suspended);
+    sync_and_compare(near, far, &[DEMO, "logs"]);
 }

@@ -48,14 +48,14 @@ fn copy(cluster: &Cluster, from: &str, to: &str) {
 }
 
 /// As a hypervisor does it: the node notices nothing but a pause.
-fn snapshot(cluster: &Cluster, node: Node) {
+pub fn snapshot(cluster: &Cluster, node: Node) {
     cluster.signal(node, Signal::STOP);
     copy(cluster, node.name(), &format!("{}.copy", node.name()));
     cluster.signal(node, Signal::CONT);
     cluster.until_in_sync(SOON);
 }
 
-fn restore(cluster: &mut Cluster, nodes: &[Node]) {
+pub fn restore(cluster: &mut Cluster, nodes: &[Node]) {
     cluster.kill_at_once(nodes);
     for name in nodes.iter().map(|node| node.name()) {
         fs::remove_dir_all(cluster.folder().join(name)).expect("its data can be removed");

@@ -140,6 +140,10 @@ impl Inspector<'_> {
             let mut flaws = BTreeMap::new();
             for point in Vec::from_iter(catalog.points(record)) {
                 let (known, mut worst) = (record.flaw(point), None);
+                // Deleting the volume that a point has lost does not make the point complete.
+                if matches!(known, Some(Flaw::Missing(id)) if !record.members.contains_key(&id)) {
+                    continue;
+                }
                 for volume in catalog.volumes_of_point(record, point) {
                     let found = self.inspect(
                         catalog,

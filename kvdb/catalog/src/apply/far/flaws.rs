@@ -6,8 +6,8 @@
 use crate::answer::{Answer, Refusal};
 use crate::apply::Outcome;
 use crate::level::Level;
-use crate::record::{Catalog, Flaw, PointRecord, ProtectionRecord};
-use isthmus_engine::{SnapshotId, VolumeId};
+use crate::record::{Catalog, Flaw, Holding, Membership, PointRecord, ProtectionRecord, Role};
+use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
 
@@ -69,6 +69,39 @@ impl Catalog {
         copy.is_some_and(|it| {
             !it.in_sync.is_empty() && !it.in_sync.iter().any(|it| self.in_active_domain(it.node))
         })
+    }
+
+    /// Whether the volume is an unproven far copy that no replica at an active site holds whole. It blocks its group's transfers until an
+    /// operator deletes it.
+    #[must_use]
+    pub fn is_lost_copy(&self, id: VolumeId) -> bool {
+        let Some((volume, (_, record))) = self.volumes.get(&id).zip(self.protection_of(id)) else {
+            return false;
+        };
+        let role = record.standing.role;
+        let is_of_no_use = |node: NodeId| {
+            let mut reports = volume.stranded.iter().flatten();
+            !self.in_active_domain(node)
+                || self.is_declared_off(node)
+                || reports.any(|(replica, it)| replica.node == node && *it == Holding::Nothing)
+        };
+        self.level >= Level::FOURTH
+            && (role.has_copies() || role == Role::Superseded)
+            && record.members[&id] == Membership::Current
+            && self.is_unproven(id)
+            && volume.complete.iter().all(|it| is_of_no_use(it.node))
+    }
+
+    /// A lost copy is being deleted. Its points must not pass as complete without it.
+    pub(super) fn give_up_points(&mut self, volume: VolumeId) {
+        self.doubt_points(volume);
+        let Some((name, record)) = self.protection_of(volume) else {
+            return;
+        };
+        let points = self.points(record).filter(|it| self.covers(*it, volume));
+        let flaws = Vec::from_iter(points.map(|it| (it.snapshot, Flaw::Missing(volume))));
+        let name = name.to_owned();
+        self.edit_protection(&name, |it| it.details.flaws.extend(flaws));
     }
 
     /// A copy that may have gone back in time since the newest point arrived. Below level 4, only its mark shows that.

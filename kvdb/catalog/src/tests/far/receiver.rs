@@ -384,3 +384,38 @@ fn a_snapshot_of_a_copy_without_a_usable_point_is_not_dated_as_new() {
         );
     }
 }
+
+#[test]
+fn only_a_copy_that_no_replica_holds_can_be_deleted_and_it_is_fetched_again() {
+    let mut cluster = Cluster::receiver();
+    let delete = || {
+        Command::Volume(crate::VolumeCommand::Delete {
+            volume: DEMO,
+            idle: None,
+        })
+    };
+    cluster
+        .catalog
+        .volumes
+        .edit(DEMO, |it| (it.primary, it.is_set_void) = (None, true));
+    for replica in cluster.demo().complete.clone() {
+        assert!(
+            cluster
+                .refused(delete())
+                .to_string()
+                .contains("is a far copy")
+        );
+        cluster.catalog.volumes.edit(DEMO, |it| {
+            it.stranded
+                .get_or_insert_default()
+                .insert(replica, crate::Holding::Nothing);
+        });
+    }
+    cluster.catalog.level = Level::THIRD;
+    assert!(!cluster.catalog.is_lost_copy(DEMO));
+    cluster.catalog.level = Level::FOURTH;
+    cluster.done(delete());
+    assert_eq!(cluster.announced(), None);
+    cluster.refused(fail_over(None));
+    assert_eq!(cluster.catalog.wanted_point(cluster.p()), Some(point(3)));
+}
