@@ -7,6 +7,7 @@ use crate::gather;
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::deleted::{self, gone, idle_epoch};
 use isthmus_advice::facts::Facts;
+use isthmus_advice::far::unproven;
 use isthmus_api::{VolumeDeleted, endpoints};
 use isthmus_catalog::{Answer, Command, Level, VolumeCommand};
 use isthmus_engine::VolumeId;
@@ -41,6 +42,7 @@ impl Handler for endpoints::delete_volume {
             };
         };
         let facts = settled(api.cluster.as_ref(), volume, &name).await;
+        unproven::check_deletion(&facts, volume)?;
         let idle = idle_epoch(&facts, volume);
         let usual = (catalog.level > Level::FIRST).then(|| api.cluster.keep_deleted().as_secs());
         let kept_seconds = query.keep_seconds.or(usual).filter(|seconds| *seconds > 0);

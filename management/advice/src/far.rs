@@ -6,5 +6,6 @@ pub mod plan;
 mod problems;
 pub mod roles;
 pub mod transfer;
+pub mod unproven;
 pub mod view;
 pub mod wire;

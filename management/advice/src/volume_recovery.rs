@@ -50,7 +50,7 @@ pub fn plan(
             .next(format!("choose one of {}", holders.join(", ")));
         return Err(Rejection::conflict(error));
     };
-    if chosen.whole != Some(true) && older_copies::last_record(facts, *node, volume).is_none() {
+    if !can_be_chosen(facts, *node, volume) {
         let error = ApiError::new(format!("the replica on {from} can't be chosen"))
             .because(chosen.reason.clone())
             .next("start its node, or choose another replica");
@@ -111,6 +111,12 @@ pub fn plan(
     answer.unproven = false;
     answer.named = Some(from);
     Ok((answer, Some(Command::Replica(command))))
+}
+
+/// Whether the node reports a consistent replica.
+pub(crate) fn can_be_chosen(facts: &Facts, node: NodeId, volume: VolumeId) -> bool {
+    facts.runtime(node, volume).is_some_and(|it| it.whole)
+        || older_copies::last_record(facts, node, volume).is_some()
 }
 
 /// What is known of a replica.

@@ -17,7 +17,7 @@ use crate::checkers::{Loss, kvdb_restores};
 use crate::scenario::{Micros, WITNESS};
 use crate::schedule::{MICROSECOND, MILLISECOND, SECOND};
 use isthmus_advice::facts::Facts;
-use isthmus_advice::{kvdb_recovery, older_copies, volume_recovery};
+use isthmus_advice::{far, kvdb_recovery, older_copies, volume_recovery};
 use isthmus_api::{KvdbSnapshot, RecoverKvdb, RecoverVolume};
 use isthmus_catalog::{Catalog, Command, Durability, ReplicaCommand, VolumeCommand, VolumeRecord};
 use isthmus_engine::{NodeId, Seq, VolumeId};
@@ -163,6 +163,7 @@ impl Simulation {
         let command = match (safe, best) {
             (None, _) if self.schedule.now() < self.generations.patience_ends => None,
             (None, Some((_, _, node))) => plan(node, true),
+            (None, None) if far::unproven::check_deletion(facts, volume).is_err() => None,
             (None, None) => self.nobody_has_it(volume, record).then(|| {
                 // Its clones are lost with it. A region may have some that were never opened, and so are not in doubt themselves.
                 let catalog = &facts.whole_catalog;

@@ -1,5 +1,6 @@
 //! What is wrong with a protection, and what to do about it.
 
+use super::unproven;
 use crate::facts::Facts;
 use crate::observation::Observations;
 use isthmus_api::{Protection, ProtectionProblem, size, timestamp};
@@ -104,14 +105,12 @@ pub(super) fn find(
     }
     for id in record
         .volumes(Membership::Current)
-        .filter(|it| catalog.is_lost_copy(*it))
+        .filter(|it| catalog.is_unproven_copy(*it))
     {
         let copy = &catalog.volumes[&id].name;
         warn(
-            format!("no replica at an active site has its copy {copy}, so no point can arrive"),
-            format!(
-                "if the peer has the volume, run domain-ctl delete volume {copy} here; the next transfer copies it again"
-            ),
+            format!("its copy {copy} has no chosen replica, so no point can arrive"),
+            unproven::next_step(name, record.standing.role, copy),
         );
     }
     if let Some(why) = catalog.describe_newest_flaw(record) {

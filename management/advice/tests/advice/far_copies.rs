@@ -2,6 +2,7 @@
 
 mod points;
 mod source;
+mod unproven;
 
 use isthmus_advice::facts::Facts;
 use isthmus_advice::observation::Observation;

@@ -39,6 +39,8 @@ impl Operator {
         let record = catalog.volumes.get(&volume)?;
         let idle = Some(record.epoch);
         let command = match step {
+            // The operator who chooses replicas deletes these, after the API's check.
+            Step::DeleteVolume if catalog.is_unproven_copy(volume) => return None,
             Step::DeleteVolume if self.random().await.is_multiple_of(2) => {
                 VolumeCommand::Delete { volume, idle }
             }

@@ -2,6 +2,7 @@
 
 use super::steps::*;
 use crate::processes::rows::restored::{restore, snapshot};
+use isthmus_api::VolumeRecovery;
 use std::fs;
 use std::os::unix::fs::FileExt;
 
@@ -164,20 +165,29 @@ fn a_copy_that_a_rollback_has_erased_can_be_deleted_and_is_made_again() {
     write(&pair.near, Node::A1, DEMO, (0, MIB), 1);
     write(&pair.near, Node::A1, "logs", (0, MIB), 2);
     protect(&pair, "--volume logs");
-    sync(&pair.near, &pair.far);
+    let first = sync(&pair.near, &pair.far).far_point;
     snapshot(&pair.far, Node::A1);
-    pair.far.stop_node(Node::B1);
     run(
         &pair.near,
         "set protection shop --volume logs --volume demo",
     );
+    // Of this point, b1 keeps only `logs`.
+    sync(&pair.near, &pair.far);
+    pair.far.until_in_sync(SOON);
+    pair.far.stop_node(Node::B1);
+    fs::remove_dir_all(pair.far.folder().join("b1/volumes/2")).unwrap();
     let last = sync(&pair.near, &pair.far).far_point;
     run(&pair.far, "suspend protection shop");
     restore(&mut pair.far, &[Node::A1]);
     pair.far.start_node(Node::B1);
 
     let Pair { near, far } = &pair;
-    until_problem(far, "no replica at an active site has its copy demo");
+    until_problem(far, "its copy demo has no chosen replica");
+    wait_until("b1 reports its replica", SOON, || {
+        let shown: VolumeRecovery = far.get(&["recover", "volume", "logs"])?;
+        let mut replicas = shown.replicas.into_iter();
+        replicas.find(|it| it.node == "b1" && it.whole == Some(true))
+    });
     assert_says(&refused(far, "delete volume logs"), "is a far copy");
     far.until_done(
         &[
@@ -190,10 +200,10 @@ fn a_copy_that_a_rollback_has_erased_can_be_deleted_and_is_made_again() {
         ],
         SOON,
     );
-    run(far, "delete volume demo");
+    far.until_done(&["delete", "volume", DEMO], SOON);
     // The points have been inspected again once an older one counts.
     let shown = until(far, |it| it.far_point.is_some());
-    assert_ne!(shown.far_point, last);
+    assert_eq!(shown.far_point, first);
     assert_says(
         &format!("{shown:?}"),
         "no in-sync replica of volume demo has it",
@@ -202,4 +212,26 @@ fn a_copy_that_a_rollback_has_erased_can_be_deleted_and_is_made_again() {
     until(far, |it| it.far_point == last);
     until(near, |it| it.far_point == last && !it.suspended);
     sync_and_compare(near, far, &[DEMO, "logs"]);
+}
+
+#[test]
+fn a_copy_that_the_survivor_of_kvdb_lacks_can_be_deleted_and_is_made_again() {
+    let mut pair = Pair::start(&Options::with_volume(MIB as u64));
+    write(&pair.near, Node::A1, DEMO, (0, MIB), 1);
+    protect(&pair, "--volume demo");
+    sync(&pair.near, &pair.far);
+    let Pair { near, far } = &mut pair;
+    far.until_in_sync(SOON);
+    far.kill_at_once(&Node::ALL);
+    fs::remove_dir_all(far.folder().join("b1/volumes/1")).unwrap();
+    far.start_node(Node::B1);
+    far.until_done(
+        &["kvdb", "recover", "--force-new-cluster", "--others-are-off"],
+        SOON,
+    );
+    far.until_done(&["deactivate", "clusterdomain", "site-a", "--wait"], SOON);
+
+    until_problem(far, "its copy demo has no chosen replica");
+    run(far, "delete volume demo");
+    sync_and_compare(near, far, &[DEMO]);
 }

@@ -6,8 +6,8 @@
 use crate::answer::{Answer, Refusal};
 use crate::apply::Outcome;
 use crate::level::Level;
-use crate::record::{Catalog, Flaw, Holding, Membership, PointRecord, ProtectionRecord, Role};
-use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use crate::record::{Catalog, Flaw, Membership, PointRecord, ProtectionRecord, Role};
+use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeMap;
 
@@ -71,28 +71,19 @@ impl Catalog {
         })
     }
 
-    /// Whether the volume is an unproven far copy that no replica at an active site holds whole. It blocks its group's transfers until an
-    /// operator deletes it.
+    /// Whether the volume is an unproven far copy. It blocks its group's transfers until an operator chooses a replica or deletes it.
     #[must_use]
-    pub fn is_lost_copy(&self, id: VolumeId) -> bool {
-        let Some((volume, (_, record))) = self.volumes.get(&id).zip(self.protection_of(id)) else {
-            return false;
-        };
-        let role = record.standing.role;
-        let is_of_no_use = |node: NodeId| {
-            let mut reports = volume.stranded.iter().flatten();
-            !self.in_active_domain(node)
-                || self.is_declared_off(node)
-                || reports.any(|(replica, it)| replica.node == node && *it == Holding::Nothing)
-        };
+    pub fn is_unproven_copy(&self, id: VolumeId) -> bool {
         self.level >= Level::FOURTH
-            && (role.has_copies() || role == Role::Superseded)
-            && record.members[&id] == Membership::Current
             && self.is_unproven(id)
-            && volume.complete.iter().all(|it| is_of_no_use(it.node))
+            && self.protection_of(id).is_some_and(|(_, record)| {
+                let role = record.standing.role;
+                (role.has_copies() || role == Role::Superseded)
+                    && record.members[&id] == Membership::Current
+            })
     }
 
-    /// A lost copy is being deleted. Its points must not pass as complete without it.
+    /// An unproven copy is being deleted. Its points must not pass as complete without it.
     pub(super) fn give_up_points(&mut self, volume: VolumeId) {
         self.doubt_points(volume);
         let Some((name, record)) = self.protection_of(volume) else {

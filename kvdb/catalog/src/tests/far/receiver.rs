@@ -386,7 +386,7 @@ fn a_snapshot_of_a_copy_without_a_usable_point_is_not_dated_as_new() {
 }
 
 #[test]
-fn only_a_copy_that_no_replica_holds_can_be_deleted_and_it_is_fetched_again() {
+fn only_an_unproven_copy_can_be_deleted_and_it_is_fetched_again() {
     let mut cluster = Cluster::receiver();
     let delete = || {
         Command::Volume(crate::VolumeCommand::Delete {
@@ -394,25 +394,18 @@ fn only_a_copy_that_no_replica_holds_can_be_deleted_and_it_is_fetched_again() {
             idle: None,
         })
     };
+    assert!(
+        cluster
+            .refused(delete())
+            .to_string()
+            .contains("is a far copy")
+    );
     cluster
         .catalog
         .volumes
         .edit(DEMO, |it| (it.primary, it.is_set_void) = (None, true));
-    for replica in cluster.demo().complete.clone() {
-        assert!(
-            cluster
-                .refused(delete())
-                .to_string()
-                .contains("is a far copy")
-        );
-        cluster.catalog.volumes.edit(DEMO, |it| {
-            it.stranded
-                .get_or_insert_default()
-                .insert(replica, crate::Holding::Nothing);
-        });
-    }
     cluster.catalog.level = Level::THIRD;
-    assert!(!cluster.catalog.is_lost_copy(DEMO));
+    assert!(!cluster.catalog.is_unproven_copy(DEMO));
     cluster.catalog.level = Level::FOURTH;
     cluster.done(delete());
     assert_eq!(cluster.announced(), None);
