@@ -160,78 +160,73 @@ fn a_copy_that_only_a_lost_site_had_is_made_again() {
 
 #[test]
 fn a_copy_that_a_rollback_has_erased_can_be_deleted_and_is_made_again() {
-    let mut pair =
-        Pair::start(&Options::with_volume(MIB as u64).and_volume("logs", MIB as u64, &[]));
-    write(&pair.near, Node::A1, DEMO, (0, MIB), 1);
-    write(&pair.near, Node::A1, "logs", (0, MIB), 2);
-    protect(&pair, "--volume logs");
-    let first = sync(&pair.near, &pair.far).far_point;
+    let mut pair = with_a_point_of_logs();
     snapshot(&pair.far, Node::A1);
-    run(
-        &pair.near,
-        "set protection shop --volume logs --volume demo",
-    );
-    // Of this point, b1 keeps only `logs`.
-    sync(&pair.near, &pair.far);
-    pair.far.until_in_sync(SOON);
     pair.far.stop_node(Node::B1);
-    fs::remove_dir_all(pair.far.folder().join("b1/volumes/2")).unwrap();
-    let last = sync(&pair.near, &pair.far).far_point;
-    run(&pair.far, "suspend protection shop");
+    add_demo_and_suspend(&pair);
     restore(&mut pair.far, &[Node::A1]);
     pair.far.start_node(Node::B1);
-
-    let Pair { near, far } = &pair;
-    until_problem(far, "its copy demo has no chosen replica");
-    wait_until("b1 reports its replica", SOON, || {
-        let shown: VolumeRecovery = far.get(&["recover", "volume", "logs"])?;
-        let mut replicas = shown.replicas.into_iter();
-        replicas.find(|it| it.node == "b1" && it.whole == Some(true))
-    });
-    assert_says(&refused(far, "delete volume logs"), "is a far copy");
-    far.until_done(
-        &[
-            "recover",
-            "volume",
-            "logs",
-            "--from",
-            "b1",
-            "--accept-data-loss",
-        ],
-        SOON,
-    );
-    far.until_done(&["delete", "volume", DEMO], SOON);
-    // The points have been inspected again once an older one counts.
-    let shown = until(far, |it| it.far_point.is_some());
-    assert_eq!(shown.far_point, first);
-    assert_says(
-        &format!("{shown:?}"),
-        "no in-sync replica of volume demo has it",
-    );
-    run(far, "resume protection shop");
-    until(far, |it| it.far_point == last);
-    until(near, |it| it.far_point == last && !it.suspended);
-    sync_and_compare(near, far, &[DEMO, "logs"]);
+    replace_lost_demo(&pair);
 }
 
 #[test]
 fn a_copy_that_the_survivor_of_kvdb_lacks_can_be_deleted_and_is_made_again() {
-    let mut pair = Pair::start(&Options::with_volume(MIB as u64));
-    write(&pair.near, Node::A1, DEMO, (0, MIB), 1);
-    protect(&pair, "--volume demo");
-    sync(&pair.near, &pair.far);
-    let Pair { near, far } = &mut pair;
+    let mut pair = with_a_point_of_logs();
+    add_demo_and_suspend(&pair);
+    let far = &mut pair.far;
     far.until_in_sync(SOON);
     far.kill_at_once(&Node::ALL);
-    fs::remove_dir_all(far.folder().join("b1/volumes/1")).unwrap();
+    fs::remove_dir_all(far.folder().join("b1/volumes/2")).unwrap();
     far.start_node(Node::B1);
     far.until_done(
         &["kvdb", "recover", "--force-new-cluster", "--others-are-off"],
         SOON,
     );
     far.until_done(&["deactivate", "clusterdomain", "site-a", "--wait"], SOON);
+    // The survivor may have missed the last commit.
+    run(far, "suspend protection shop");
+    replace_lost_demo(&pair);
+}
 
-    until_problem(far, "its copy demo has no chosen replica");
-    run(far, "delete volume demo");
-    sync_and_compare(near, far, &[DEMO]);
+fn with_a_point_of_logs() -> Pair {
+    let pair = Pair::start(&Options::with_volume(MIB as u64).and_volume("logs", MIB as u64, &[]));
+    write(&pair.near, Node::A1, DEMO, (0, MIB), 1);
+    write(&pair.near, Node::A1, "logs", (0, MIB), 2);
+    protect(&pair, "--volume logs");
+    sync(&pair.near, &pair.far);
+    pair
+}
+
+fn add_demo_and_suspend(Pair { near, far }: &Pair) {
+    run(near, "set protection shop --volume logs --volume demo");
+    sync(near, far);
+    run(far, "suspend protection shop");
+}
+
+/// Both copies are unproven, and only `logs` has a replica left.
+fn replace_lost_demo(Pair { near, far }: &Pair) {
+    let shown = until_problem(far, "its copy demo has no chosen replica");
+    let last = shown.points.last().unwrap().number;
+    let has_last = |it: &Protection| it.far_point.is_some_and(|it| it.number >= last);
+    wait_until("b1 reports its replica", SOON, || {
+        let shown: VolumeRecovery = far.get(&["recover", "volume", "logs"])?;
+        let mut replicas = shown.replicas.into_iter();
+        replicas.find(|it| it.node == "b1" && it.whole == Some(true))
+    });
+    assert_says(&refused(far, "delete volume logs"), "is a far copy");
+    far.until_done(&["delete", "volume", DEMO], SOON);
+    let recover = "recover volume logs --from b1 --accept-data-loss";
+    far.until_done(&Vec::from_iter(recover.split(' ')), SOON);
+
+    // The points have been inspected again once one counts.
+    let shown = until(far, |it| it.far_point.is_some());
+    assert!(!has_last(&shown), "{shown:#?}");
+    assert_says(
+        &format!("{shown:?}"),
+        "no in-sync replica of volume demo has it",
+    );
+    run(far, "resume protection shop");
+    until(far, has_last);
+    until(near, |it| has_last(it) && !it.suspended);
+    sync_and_compare(near, far, &[DEMO, "logs"]);
 }
