@@ -232,6 +232,8 @@ impl ObjectStore for Client {
         let deleted = self.request(|state| {
             state.unreadable.remove(path);
             (state.deleted).extend(state.objects.remove_entry(path).map(|it| it.0));
+            // A sound store does not bring back what it has deleted.
+            (state.deleted).extend(state.hidden.remove_entry(path).map(|it| it.0));
             Ok(())
         });
         deleted.await

@@ -47,6 +47,29 @@ async fn a_lost_or_damaged_index_is_rebuilt_from_the_packs() {
 }
 
 #[tokio::test]
+async fn a_deleted_backup_that_returns_without_its_data_is_damage_until_it_is_deleted_again() {
+    let site = Site::folder();
+    let repository = site.create().await;
+    let ids = [back_up(&repository, &mut Disk::full(MIB, 1), 1, None)
+        .await
+        .id];
+    let (snapshot, away) = (
+        site.files("snapshots").remove(0),
+        site.folder.path().join("away"),
+    );
+    fs::rename(&snapshot, &away).unwrap();
+    repository.forget_unclaimed(&ids).await.unwrap();
+    assert_eq!(prune(&repository).await.unwrap().kept_packs, 0);
+
+    fs::rename(&away, &snapshot).unwrap();
+    assert!(!check(&repository, 0).await.is_ok());
+    assert!(repository.find(&ids[0]).await.unwrap().is_damaged);
+    repository.forget_unclaimed(&ids).await.unwrap();
+    assert!(!prune(&repository).await.unwrap().is_postponed);
+    assert!(check(&repository, 0).await.is_ok());
+}
+
+#[tokio::test]
 async fn a_prune_spares_a_missing_backup_for_a_month() {
     let site = Site::folder();
     let repository = site.create().await;
