@@ -40,6 +40,7 @@ struct Taken {
     is_scheduled: bool,
     /// The cluster that took it.
     end: usize,
+    cluster_id: u64,
 }
 
 impl World {
@@ -171,6 +172,7 @@ impl World {
                 .collect(),
             is_scheduled: task.schedule.is_some(),
             end,
+            cluster_id: before.cluster_id,
         };
         self.checkers.backups.taken.insert(id, taken);
     }
@@ -268,24 +270,18 @@ impl World {
             );
         } else if is_deleted && !is_damaged && !forgotten.contains(id) {
             self.saw(Sight::KeepRule);
-            let kept = |name: &String| {
-                listed
-                    .iter()
-                    .filter(|it| it.set.is_some() && it.volumes.iter().any(|it| it.name == *name))
-                    .count()
+            let keep = usize::from(self.plan.setup.keep).saturating_sub(forgotten.len());
+            let is_lost = |image: &Image| {
+                // By number, because a namesake replaces nothing, and a far copy may be renamed during its backup.
+                let holders = listed.iter().filter(|it| {
+                    it.set.is_some()
+                        && it.snapshot.cluster_id == taken.cluster_id
+                        && it.volumes.iter().any(|it| it.id == image.volume.0)
+                });
+                let is_narrowed = |it: &Backup| it.former_ids.iter().any(|it| it == id);
+                holders.clone().count() < keep && !holders.clone().any(is_narrowed)
             };
-            let narrowed = listed
-                .iter()
-                .filter(|it| it.former_ids.iter().any(|it| it == id));
-            let still_held =
-                BTreeSet::from_iter(narrowed.flat_map(|it| &it.volumes).map(|it| &it.name));
-            if !taken.is_scheduled
-                || taken
-                    .images
-                    .keys()
-                    .filter(|it| !still_held.contains(it))
-                    .any(|it| kept(it) + forgotten.len() < self.plan.setup.keep.into())
-            {
+            if !taken.is_scheduled || taken.images.values().any(is_lost) {
                 self.violate(
                     Rule::Irreplaceable,
                     format!("backup {id:.8} was deleted, and too few newer ones are listed"),
@@ -410,10 +406,9 @@ async fn compare(
         };
         let mut memory = Memory(vec![0; volume.bytes as usize]);
         restorer.restore(request, &mut memory).await?;
-        let (image, found) = (
-            taken.and_then(|it| it.images.get(&volume.name).copied()),
-            decode(&memory.0),
-        );
+        let mut images = taken.iter().flat_map(|it| it.images.values().copied());
+        let image = images.find(|it| it.volume.0 == volume.id);
+        let found = decode(&memory.0);
         let place = format!("backup {:.8} of {}", backup.id, volume.name);
         let compared = world.with(move |world| {
             let difference = difference(world.checkers.images.get(&image?)?, &found);
