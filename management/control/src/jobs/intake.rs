@@ -26,6 +26,17 @@ pub(super) fn survey(
     survey.progress = Some(said.and_then(|it| it.progress).unwrap_or(noted));
     survey.activity = said.map_or(0, |it| it.activity);
     survey.is_obstructed = restore::obstacle(catalog, reports, job).is_some();
+    if let Some(name) = stranded_volume(catalog, intake) {
+        let failure = Some(format!(
+            "only an inactive site has the new volume {name}; restore it again"
+        ));
+        survey.steps.push(isthmus_catalog::JobCommand::End {
+            job: id,
+            fence: job.fence,
+            failure,
+        });
+        return survey;
+    }
     if intake.is_finished {
         return survey;
     }
@@ -70,6 +81,24 @@ pub(super) fn survey(
     survey.is_obstructed |= chosen.is_err();
     survey.worker = chosen.map_or_else(|it| it.awaited_worker(), Some);
     survey
+}
+
+/// A volume that a restore from a backup has created, and that an accepted loss has left without a replica. Its site may never return.
+fn stranded_volume<'a>(catalog: &'a Catalog, intake: &Intake) -> Option<&'a str> {
+    let is_restore = matches!(intake.source, IntakeSource::Backup { .. });
+    let mut parts = intake.volumes.iter();
+    parts.find_map(|(id, part)| {
+        let volume = catalog
+            .volumes
+            .get(id)
+            .filter(|_| is_restore && part.is_new)?;
+        let is_stranded = !volume.in_sync.is_empty()
+            && !volume
+                .in_sync
+                .iter()
+                .any(|it| catalog.in_active_domain(it.node));
+        is_stranded.then_some(volume.name.as_str())
+    })
 }
 
 /// The id of the key to the token for the protection's peer.

@@ -294,3 +294,29 @@ fn a_backup_whose_snapshot_was_lost_with_a_site_makes_way_for_the_next() {
     cluster.until_done(&restore(DEMO, &["--in-place"]), SOON);
     assert_eq!(content(&cluster, Node::B1, DEMO), expected);
 }
+
+#[test]
+fn a_restore_whose_new_volume_was_lost_with_a_site_fails_and_can_be_repeated() {
+    let mut cluster = Cluster::start(&Options::with_volume(8 * MIB as u64));
+    let store = Store::start();
+    store.add_to(&cluster);
+    write(&cluster, Node::A1, DEMO, (0, 8 * MIB), 1);
+    let expected = content(&cluster, Node::A1, DEMO);
+    back_up(&cluster, &[DEMO]);
+    cluster.stop_node(Node::B1);
+    cluster.done(&restore(
+        "copy",
+        &["--volume", DEMO, "--limit", "128KiB/s", "--no-wait"],
+    ));
+    under_way(&cluster, "2");
+    cluster.kill(Node::A1);
+    cluster.start_node(Node::B1);
+    let deactivate = "deactivate clusterdomain site-a --accept-data-loss --wait";
+    cluster.until_done(&Vec::from_iter(deactivate.split(' ')), SOON);
+    job_when(&cluster, "2", "has failed", |it| {
+        it.state == JobState::Failed
+    });
+
+    cluster.until_done(&restore("copy", &["--volume", DEMO]), SOON);
+    assert_eq!(content(&cluster, Node::B1, "copy"), expected);
+}
