@@ -137,6 +137,12 @@ fn evidence(
              starting"
                 .to_owned()
         }
+        (true, Some(false)) if said.is_some_and(crate::telemetry::replica::is_closed) => {
+            format!(
+                "it can't be opened: see domain-ctl explain volume {}",
+                record.name
+            )
+        }
         (true, Some(false)) if said.is_some_and(|said| said.last_seq == 0) => {
             "it holds nothing because it was never synced; if all other replicas are empty too, \
              delete the volume and create it again"

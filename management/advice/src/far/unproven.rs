@@ -2,6 +2,7 @@
 
 use crate::facts::Facts;
 use crate::rejection::Rejection;
+use crate::telemetry::replica;
 use crate::volume_recovery;
 use isthmus_api::ApiError;
 use isthmus_catalog::Role;
@@ -45,6 +46,14 @@ pub fn check_deletion(facts: &Facts, id: VolumeId) -> Result<(), Rejection> {
             (
                 format!("{name} still has a replica"),
                 format!("choose one with domain-ctl recover volume {copy}"),
+            )
+        } else if let Some(closed) = facts.runtime(node, id).filter(|it| replica::is_closed(it)) {
+            (
+                format!("{name} has a replica that it can't open: {}", closed.reason),
+                format!(
+                    "see domain-ctl explain volume {copy}; to give that replica up, stop {name}, and move volumes/{} out of its data directory",
+                    id.0
+                ),
             )
         } else {
             continue;

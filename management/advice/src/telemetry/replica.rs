@@ -26,6 +26,11 @@ impl Moment {
     }
 }
 
+/// Whether this is the report of a [`closed`] replica, which says nothing about its data.
+pub fn is_closed(report: &VolumeRuntime) -> bool {
+    report.role == VolumeRole::Stopped && report.epoch == (0, 0) && !report.whole
+}
+
 /// A replica that could not be opened.
 pub fn closed(volume: VolumeId, reason: &str) -> VolumeRuntime {
     VolumeRuntime {

@@ -2,6 +2,7 @@
 
 use super::*;
 use isthmus_advice::far::{unproven, view};
+use isthmus_advice::telemetry::replica;
 
 /// As after a recovery of kvdb.
 fn with_unproven_copy() -> Cluster {
@@ -26,6 +27,10 @@ fn a_copy_is_not_deleted_while_a_replica_may_be_chosen() {
     let said = &mut facts.observations.get_mut(&NODE).unwrap().runtime;
     said.as_mut().unwrap().volumes = vec![serde_json::from_value(replica).unwrap()];
     assert!(refusal(&facts).unwrap().contains("recover volume db"));
+
+    let said = &mut facts.observations.get_mut(&NODE).unwrap().runtime;
+    said.as_mut().unwrap().volumes = vec![replica::closed(DB, "a file is immutable")];
+    assert!(refusal(&facts).unwrap().contains("explain volume db"));
 
     facts.observations.clear();
     assert!(refusal(&facts).unwrap().contains("fence node f1"));
