@@ -172,6 +172,7 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let (waiting, job_progress) = (UpdatesWaiting::default(), JobProgress::default());
     let generation = Generation::new(store.lineage.clone());
     let neighbours = Neighbours::new(config, &kvdb);
+    let probe = store::probe::DiskProbe::start(&config.data_dir);
     let own = Arc::new(OwnState {
         outlet: outlet.clone(),
         neighbours: neighbours.clone(),
@@ -189,8 +190,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
         data_path: Arc::clone(&data_path),
         waiting: waiting.clone(),
         job_progress: job_progress.clone(),
-        workers: crate::workers::connect(config, store.node, &kvdb, &outlet, &data_path),
-        probe: store::probe::DiskProbe::start(&config.data_dir),
+        workers: crate::workers::connect(config, store.node, &kvdb, &outlet, &data_path, &probe),
+        probe,
         space: StoreSpace::follow(&config.data_dir),
         encrypted: store::encryption::of_directory(&config.data_dir),
         links: Links::new(

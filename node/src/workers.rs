@@ -4,6 +4,7 @@ mod link;
 mod machine;
 mod threads;
 
+use crate::store::probe::DiskProbe;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -33,6 +34,7 @@ pub fn connect(
     kvdb: &Kvdb,
     outlet: &Outlet,
     data_path: &Arc<dyn DataPath>,
+    probe: &Arc<DiskProbe>,
 ) -> Arc<Node> {
     let seams = Seams {
         kvdb: Box::new(OwnKvdb(kvdb.clone())),
@@ -41,7 +43,10 @@ pub fn connect(
         link: Box::new(link::Link {
             authority: config.tls.authority.clone(),
         }),
-        machine: Box::new(machine::OwnMachine::load(&config.data_dir)),
+        machine: Box::new(machine::OwnMachine::load(
+            &config.data_dir,
+            Arc::clone(probe),
+        )),
     };
     Node::new(id, config.node.clone(), seams)
 }

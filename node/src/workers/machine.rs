@@ -2,6 +2,7 @@
 
 use super::threads;
 use crate::secrets::SecretKeys;
+use crate::store::probe::DiskProbe;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use isthmusd_workers::seams::{Machine, Pool};
@@ -13,13 +14,15 @@ use tokio::task::spawn_blocking;
 pub struct OwnMachine {
     keys: Arc<SecretKeys>,
     cache_folder: PathBuf,
+    probe: Arc<DiskProbe>,
 }
 
 impl OwnMachine {
-    pub fn load(data_dir: &Path) -> OwnMachine {
+    pub fn load(data_dir: &Path, probe: Arc<DiskProbe>) -> OwnMachine {
         OwnMachine {
             keys: Arc::new(SecretKeys::load(data_dir)),
             cache_folder: data_dir.join("repository-cache"),
+            probe,
         }
     }
 }
@@ -53,5 +56,12 @@ impl Machine for OwnMachine {
 
     fn cache_folder(&self) -> PathBuf {
         self.cache_folder.clone()
+    }
+
+    fn disk_problem(&self) -> Option<String> {
+        match self.probe.hangs_for() {
+            Some(_) => Some("its disk hangs".to_owned()),
+            None => Some(format!("its disk fails: {}", self.probe.error()?)),
+        }
     }
 }

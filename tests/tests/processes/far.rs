@@ -5,6 +5,7 @@
 mod bases;
 mod copies;
 mod dates;
+mod evidence;
 mod interruptions;
 mod receiver;
 mod recovery;

@@ -98,6 +98,8 @@ async fn run(own: &Node, question: ImageQuestion) -> Option<ImageAnswer> {
     let answering = async {
         match question {
             ImageQuestion::Held(volumes) if volumes.len() > ImageQuestion::IMAGES_MAX => None,
+            // Idle replicas list their images from memory, also when the disk is gone (I20).
+            ImageQuestion::Held(_) if own.machine.disk_problem().is_some() => None,
             ImageQuestion::Held(volumes) => Some(held(own, volumes).await),
             ImageQuestion::Changes {
                 volume,

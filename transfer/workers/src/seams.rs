@@ -187,6 +187,11 @@ pub trait Machine: Send + Sync {
     /// The folder of all repositories' caches. It may be deleted at any time.
     fn cache_folder(&self) -> PathBuf;
 
+    /// Why its disk counts as failed or hung, if it does. For people.
+    fn disk_problem(&self) -> Option<String> {
+        None
+    }
+
     /// Replaces the stores that repositories' URLs name.
     fn connector(&self) -> Option<Connector> {
         None

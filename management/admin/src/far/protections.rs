@@ -289,6 +289,11 @@ async fn written_since(
     common: SnapshotId,
 ) -> Option<u64> {
     let (catalog, record) = (&facts.catalog, facts.catalog.volumes.get(&volume)?);
+    // After a restart, the last writes are only in the journal until a primary commits them again.
+    let mut reports = (record.in_sync.iter()).filter_map(|it| facts.runtime(it.node, volume));
+    if reports.any(|it| it.last_seq > it.committed_seq) {
+        return None;
+    }
     let sizes = of_volume::sizes(facts, volume, record);
     if !catalog
         .snapshots

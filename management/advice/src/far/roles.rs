@@ -77,7 +77,7 @@ pub fn failover(
 /// Refuses a failover to a point that no replica could serve now. The point's recorded flaws are some seconds old.
 ///
 /// # Errors
-/// Its volumes were deleted, or one has no in-sync replica that answers.
+/// Its volumes were deleted, or one has no in-sync replica that answers and whose disk works.
 pub fn check_replicas(facts: &Facts, name: &str, point: PointRecord) -> Result<(), Rejection> {
     let catalog = &facts.whole_catalog;
     let volumes = catalog.volumes_of_point(catalog.protection(name)?, point);
@@ -93,11 +93,12 @@ pub fn check_replicas(facts: &Facts, name: &str, point: PointRecord) -> Result<(
         ));
     }
     let mut records = volumes.iter().filter_map(|it| catalog.volumes.get(it));
-    match records.find(|it| !it.in_sync.iter().any(|it| facts.answers(it.node))) {
+    let is_able = |node| facts.answers(node) && facts.disk_problem(node).is_none();
+    match records.find(|it| !it.in_sync.iter().any(|it| is_able(it.node))) {
         Some(silent) => Err(Rejection::conflict(
             error
                 .because(format!(
-                    "no in-sync replica of volume {} answers",
+                    "no in-sync replica of volume {} answers from a working disk",
                     silent.name
                 ))
                 .next("see domain-ctl status"),

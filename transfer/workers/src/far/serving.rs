@@ -70,6 +70,11 @@ impl Asker {
         request: StateRequest,
         observer: Option<&dyn Observer>,
     ) -> Result<StateReply, Rejection> {
+        // Its kvdb may be unable to record that points are lost, so the peer has to ask another node (I20).
+        if let Some(why) = self.own.machine.disk_problem() {
+            let error = ApiError::new(format!("{} can't vouch for its points", self.own.name));
+            return Err(Rejection::unavailable(error.because(why)));
+        }
         let cluster_id = self.record.pairing.cluster_id;
         let command = FarCommand::Peer(
             self.name.clone(),

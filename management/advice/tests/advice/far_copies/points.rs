@@ -239,6 +239,34 @@ fn a_failover_to_a_point_without_volumes_is_refused_beforehand() {
 }
 
 #[test]
+fn a_failover_to_a_point_on_a_failing_disk_is_refused_beforehand() {
+    let cluster = Cluster {
+        catalog: upgraded_receiver(),
+        requests: 0,
+    };
+    let (mut facts, point) = (
+        cluster.facts(),
+        cluster.catalog.far.protections["shop"].points[0],
+    );
+    let check = |facts: &Facts| isthmus_advice::far::roles::check_replicas(facts, "shop", point);
+    assert!(check(&facts).is_ok());
+    let said = &mut facts.observations.get_mut(&NODE).unwrap().runtime;
+    said.as_mut()
+        .unwrap()
+        .problems
+        .push(isthmus_api::NodeProblem {
+            node: "f1".to_owned(),
+            kind: isthmus_api::NodeProblemKind::DiskFails,
+            reason: String::new(),
+            next: String::new(),
+        });
+    assert_eq!(
+        check(&facts).unwrap_err().error.next,
+        "see domain-ctl status"
+    );
+}
+
+#[test]
 fn a_replica_gets_time_to_cut_the_snapshot_before_a_transfer_although_its_data_is_old() {
     let mut cluster = Cluster::receiving();
     let before = cluster.catalog.volumes[&DB].restore.unwrap().before;
