@@ -20,6 +20,8 @@ pub struct Faults {
     pub expire_after_writes: Option<u64>,
     /// Refuses writes and deletions.
     pub read_only: bool,
+    /// Answers writes and deletions with QuotaExceeded.
+    pub is_full: bool,
     /// Answers RequestTimeTooSkewed.
     pub skewed_clock: bool,
     /// Counts all requests.
@@ -103,6 +105,10 @@ impl Service {
             return Err(s3_error!(ExpiredToken));
         } else if faults.read_only && is_write {
             return Err(s3_error!(AccessDenied));
+        } else if faults.is_full && is_write {
+            let mut error = s3s::S3Error::new(S3ErrorCode::Custom("QuotaExceeded".into()));
+            error.set_status_code(hyper::StatusCode::FORBIDDEN);
+            return Err(error);
         }
         faults.expire_after_writes = faults
             .expire_after_writes

@@ -133,32 +133,49 @@ async fn check(
         sound_trees: HashSet::new(),
         report,
     };
-    for pack in index.packs.iter().filter(|it| it.bytes.is_none()) {
-        run.report.problem(format!("pack {} is missing", pack.id));
+    let needs_receipt = |id: &Id| lock.is_some() && receipts.binary_search(id).is_err();
+    let snapshots = Vec::from_iter(snapshots.iter().map(|id| (*id, needs_receipt(id))));
+    if let Err(error) = run.examine(per_mille, snapshots).await {
+        // The next attempt may draw other packs.
+        let mut found = index.reader.bad_packs();
+        found.retain(|it| index.marked.binary_search(it).is_err());
+        repository.keep_unwritten(DAMAGED, found);
+        return Err(error);
     }
-    run.read_packs(per_mille).await?;
-    for id in snapshots {
-        let needs_receipt = lock.is_some() && receipts.binary_search(&id).is_err();
-        match run.check_snapshot(id, needs_receipt).await {
-            Err(Error::Unreadable { what, why }) => {
-                run.report.broken.entry(id.to_string()).or_default();
-                run.report
-                    .problem(format!("snapshot {id:.8}: {what} is unreadable: {why}"));
-            }
-            checked => checked?,
-        }
-    }
-    if !(run.report.is_ok() && index.reader.bad_packs().is_empty())
-        && index.is_outdated(repository).await?
-    {
-        return Err(Error::LockLost);
-    }
+    // This check has examined all marked objects again.
+    let unwritten = repository.unwritten_marks_in(DAMAGED);
+    repository.unwritten_marks.lock().clear();
+    run.mark_findings(&unwritten).await?;
     run.repair_index(lock).await?;
-    run.mark_findings().await?;
     Ok(run.report)
 }
 
 impl Run<'_> {
+    /// Each snapshot comes with whether it needs a receipt.
+    async fn examine(&mut self, per_mille: u32, snapshots: Vec<(Id, bool)>) -> Result<(), Error> {
+        let index = self.index.clone();
+        for pack in index.packs.iter().filter(|it| it.bytes.is_none()) {
+            self.report.problem(format!("pack {} is missing", pack.id));
+        }
+        self.read_packs(per_mille).await?;
+        for (id, needs_receipt) in snapshots {
+            match self.check_snapshot(id, needs_receipt).await {
+                Err(Error::Unreadable { what, why }) => {
+                    self.report.broken.entry(id.to_string()).or_default();
+                    self.report
+                        .problem(format!("snapshot {id:.8}: {what} is unreadable: {why}"));
+                }
+                checked => checked?,
+            }
+        }
+        if !(self.report.is_ok() && index.reader.bad_packs().is_empty())
+            && index.is_outdated(self.repository).await?
+        {
+            return Err(Error::LockLost);
+        }
+        Ok(())
+    }
+
     async fn repair_index(&mut self, lock: Option<&Lock>) -> Result<(), Error> {
         let (repository, index) = (self.repository, &self.index);
         if !index.needs_repair() && index.unreadable.is_empty() {
@@ -172,13 +189,13 @@ impl Run<'_> {
         if !index.delete_unreadable(repository).await? {
             for (id, error) in &index.unreadable {
                 self.report.problem(error);
-                repository.mark(DAMAGED, *id).await?;
+                repository.mark(DAMAGED, [*id], self.meter).await?;
             }
         }
         Ok(())
     }
 
-    async fn mark_findings(&mut self) -> Result<(), Error> {
+    async fn mark_findings(&mut self, unwritten: &BTreeSet<Id>) -> Result<(), Error> {
         let (repository, index) = (self.repository, &self.index);
         let mut packs = index.reader.bad_packs();
         packs
@@ -191,19 +208,15 @@ impl Run<'_> {
                 .filter(|it| it.bytes.is_none())
                 .map(|it| it.id),
         );
-        packs.retain(|it| index.marked.binary_search(it).is_err());
+        packs.retain(|it| index.marked.binary_search(it).is_err() || unwritten.contains(it));
+        repository.mark(DAMAGED, packs, self.meter).await?;
         let marked = BTreeSet::from_iter(repository.marks(BROKEN).await?);
         let broken = BTreeSet::from_iter(self.report.broken.keys().filter_map(|it| Id::parse(it)));
-        for id in &broken - &marked {
-            repository.mark(BROKEN, id).await?;
-            self.meter.tick();
-        }
+        repository
+            .mark(BROKEN, &broken - &marked, self.meter)
+            .await?;
         for id in &marked - &broken {
             repository.unmark(BROKEN, id).await?;
-            self.meter.tick();
-        }
-        for id in packs {
-            repository.mark(DAMAGED, id).await?;
             self.meter.tick();
         }
         Ok(())

@@ -113,6 +113,7 @@ async fn unlock(
             key: Arc::new(key),
             cache: Arc::new(Cache(cache_dir.join(config.id.to_string()))),
             owner: None,
+            unwritten_marks: Arc::default(),
         }),
         1 => Err(Error::Unsupported(
             "the repository has format version 1. Upgrade it with `restic migrate upgrade_repo_v2`"

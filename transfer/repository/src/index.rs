@@ -177,14 +177,15 @@ impl Index {
             .min_by_key(|it| !is_new(it));
         // Without a lock, a prune may have taken the packs.
         if let Some(pack) = pack
-            && !self.is_outdated(repository).await?
+            && !match self.is_outdated(repository).await {
+                // Nothing but a mark would lead a check to the packs that were read in vain.
+                Err(_) if !bad.is_empty() => false,
+                known => known?,
+            }
         {
             meter.note_damage(self.reader.describe(pack), is_new(&pack));
-            for pack in bad {
-                if is_new(&pack) {
-                    repository.mark(DAMAGED, pack).await?;
-                }
-            }
+            let new = Vec::from_iter(bad.into_iter().filter(is_new));
+            repository.mark(DAMAGED, new, meter).await?;
         }
         for (id, _) in &self.unreadable {
             meter.note_damage(

@@ -52,7 +52,7 @@ pub use meter::{DamageSeen, Meter};
 pub use object::{Object, ObjectStore, Part};
 pub use probe::{Sighting, sees_probe};
 pub use prune::PruneReport;
-pub use repository::{LockOwner, Repository};
+pub use repository::{LockOwner, ReleasedLocks, Repository};
 pub use restore::{RestoreRequest, Restorer};
 pub use snapshot::Backup;
 pub use staging::FILE_LIMITS;

@@ -130,7 +130,10 @@ impl Held {
     /// Fails if another lock conflicts with ours, and removes it if it is abandoned. False if it vanished: it may have a successor.
     async fn examine(&self, lock: &Object, now_ms: i64) -> Result<bool, Error> {
         let (store, path) = (&self.repository.store, format!("locks/{}", lock.name));
-        if now_ms.saturating_sub(lock.modified_ms) > STALE_MS {
+        let released = self.repository.owner.as_ref().map(|it| &it.released.0);
+        let is_released = (released.zip(Id::parse(&lock.name)))
+            .is_some_and(|(released, id)| released.lock().contains(&id));
+        if is_released || now_ms.saturating_sub(lock.modified_ms) > STALE_MS {
             // If its holder still lives, it learns of the loss this way.
             return store.discard(&path).await.map(|()| true);
         }
@@ -236,6 +239,9 @@ async fn remove(repository: Repository, files: Vec<Id>) {
     for id in files {
         while let Err(error) = repository.store.discard(&format!("locks/{id}")).await {
             tracing::debug!(%error, "can't remove a lock from a repository");
+            if let Some(owner) = &repository.owner {
+                owner.released.0.lock().insert(id);
+            }
             if tries == 0 || !error.is_transient() {
                 break;
             }

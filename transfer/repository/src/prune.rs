@@ -258,7 +258,7 @@ impl Run<'_> {
                         budget = budget.saturating_sub(usage.used_bytes[number as usize]);
                     } else {
                         meter.note_damage(index.reader.describe(pack.id), pack.is_sound);
-                        repository.mark(DAMAGED, pack.id).await?;
+                        repository.mark(DAMAGED, [pack.id], meter).await?;
                     }
                 }
                 repacker.flush().await

@@ -10,8 +10,10 @@ use crate::store::listed::reread;
 use crate::task::blocking;
 use bytes::Bytes;
 use isthmus_repository_key::Key;
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io::Read;
 use std::sync::Arc;
@@ -25,6 +27,7 @@ pub struct Repository {
     pub(crate) key: Arc<Key>,
     pub(crate) cache: Arc<Cache>,
     pub(crate) owner: Option<LockOwner>,
+    pub(crate) unwritten_marks: Arc<Mutex<BTreeSet<String>>>,
 }
 
 /// Who takes locks, so that the locks of a killed process need not expire first.
@@ -34,7 +37,13 @@ pub struct LockOwner {
     pub name: String,
     /// Whether the job with that name is known to have ended. Its locks are removed. Must be false for other clusters' jobs.
     pub is_finished: Arc<dyn Fn(&str) -> bool + Send + Sync>,
+    /// Shared by the job's attempts, so that one with valid keys removes the locks that earlier ones had to leave.
+    pub released: ReleasedLocks,
 }
+
+/// Locks that are no longer held, and whose files may still exist.
+#[derive(Clone, Default)]
+pub struct ReleasedLocks(pub(crate) Arc<Mutex<BTreeSet<Id>>>);
 
 /// The first byte of a compressed file. Plain JSON begins with a bracket.
 const COMPRESSED: u8 = 2;

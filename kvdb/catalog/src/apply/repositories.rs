@@ -86,6 +86,11 @@ impl Catalog {
             RepositoryCommand::Suspect { job, damage } => {
                 Ok(self.suspect(*job, damage, cause.at_ms))
             }
+            RepositoryCommand::NoteUnwrittenMarks {
+                job,
+                added,
+                removed,
+            } => Ok(self.note_unwritten_marks(*job, added, removed)),
             RepositoryCommand::SuspectByListing { name, damage } => {
                 Ok(self.note_suspicion(name, "a listing", damage, cause.at_ms))
             }

@@ -130,6 +130,15 @@ pub enum RepositoryCommand {
         /// For people.
         damage: String,
     },
+    /// A worker changes [`crate::RepositoryHealth::unwritten_marks`].
+    NoteUnwrittenMarks {
+        /// The job, which may have ended.
+        job: JobId,
+        /// The marks that the store has not taken.
+        added: BTreeSet<String>,
+        /// Those that a check has written, or found needless.
+        removed: BTreeSet<String>,
+    },
 }
 
 impl RepositoryCommand {
@@ -138,6 +147,7 @@ impl RepositoryCommand {
             Self::FinishWith { .. }
             | Self::Suspect { .. }
             | Self::SuspectByListing { .. }
+            | Self::NoteUnwrittenMarks { .. }
             | Self::Configure { .. }
             | Self::CheckIfDue { .. } => Level::FOURTH,
             _ => Level::THIRD,

@@ -1,6 +1,6 @@
 //! The evidence about a repository that its jobs have found, and the plan of its checks (I20, decision 89).
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use isthmus_engine::VolumeId;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,19 @@ pub struct RepositoryHealth {
     pub failed_prune: Option<Incident>,
     /// The volumes whose newest backup has vanished or is damaged, with that backup's time.
     pub lost: OrdMap<VolumeId, u64>,
+    /// The paths of the damage marks that the store has not taken. Keep rules wait while there is one.
+    pub unwritten_marks: OrdSet<String>,
+}
+
+impl RepositoryHealth {
+    /// Further marks are dropped, so checks then read all data.
+    pub const UNWRITTEN_MARKS_MAX: usize = 1024;
+
+    /// Whether marks may have been dropped.
+    #[must_use]
+    pub fn may_lack_marks(&self) -> bool {
+        self.unwritten_marks.len() >= Self::UNWRITTEN_MARKS_MAX
+    }
 }
 
 /// The automatic checks of a repository.

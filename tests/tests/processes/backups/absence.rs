@@ -182,3 +182,32 @@ fn a_deletion_by_another_cluster_postpones_no_prune() {
     run(near, "prune repository offsite");
     assert_eq!(store.packs().len(), 0);
 }
+
+#[test]
+fn damage_that_a_read_only_store_could_not_record_is_not_forgotten() {
+    let (cluster, store, id) = backed_up();
+    let data = content(&cluster, Node::A1, DEMO);
+    for pack in store.packs().iter().rev().take(2) {
+        let mut bytes = fs::read(pack).unwrap();
+        bytes[100] ^= 1;
+        fs::write(pack, bytes).unwrap();
+    }
+    let set_read_only = |it| store.server.as_ref().unwrap().faults().read_only = it;
+    set_read_only(true);
+    cluster.refused(&restore("first", &["--volume", DEMO]));
+    assert_says(&refused(&cluster, "check repository offsite"), &id[..8]);
+    assert!(backups(&cluster).pop().unwrap().damaged);
+
+    set_read_only(false);
+    run(
+        &cluster,
+        "create schedule often --repository offsite --volume demo --every 1s --keep 1",
+    );
+    wait_until("the keep rules wait", SOON, || {
+        let jobs = run(&cluster, "get jobs -o json");
+        jobs.contains("keep rules wait for a check").then_some(())
+    });
+    run(&cluster, "suspend schedule often");
+    cluster.done(&restore("second", &["--volume", DEMO]));
+    assert_eq!(content(&cluster, Node::A1, "second"), data);
+}

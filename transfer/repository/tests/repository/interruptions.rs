@@ -23,6 +23,7 @@ fn as_job(repository: Repository) -> Repository {
     repository.with_owner(LockOwner {
         name: "job".into(),
         is_finished: Arc::new(|_| false),
+        released: ReleasedLocks::default(),
     })
 }
 

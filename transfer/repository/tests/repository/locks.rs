@@ -13,6 +13,7 @@ fn owned_by(repository: &Repository, name: &str, finished: &'static str) -> Repo
     repository.with_owner(LockOwner {
         name: name.into(),
         is_finished: Arc::new(move |it| it == finished),
+        released: ReleasedLocks::default(),
     })
 }
 
@@ -138,4 +139,23 @@ async fn a_backup_whose_lock_was_removed_or_is_old_writes_no_snapshot() {
     // The attempts wrote their trees, so they look like a missing backup.
     repository.forget_missing(&Meter::default()).await.unwrap();
     assert_eq!(prune(&repository).await.unwrap().deleted_packs, 6);
+}
+
+#[tokio::test]
+async fn a_job_removes_the_lock_that_its_expired_keys_had_to_leave() {
+    let site = Site::bucket();
+    let job = owned_by(&site.create().await, "east/1", "");
+    let mut disk = Disk::full(MIB, 1);
+    let (backup, meter) = (back_up(&job, &mut disk, 1, None).await, Meter::default());
+    let restorer = job.open_backup(&backup.id, &meter).await.unwrap();
+    site.set_faults(test_s3::Faults {
+        expire_after_writes: Some(0),
+        ..Default::default()
+    });
+    restorer.close(Ok(())).await.unwrap();
+    assert_eq!(site.files("locks").len(), 1);
+
+    site.set_faults(test_s3::Faults::default());
+    assert_restores(&job, &backup, &disk.data).await;
+    site.restic("check");
 }

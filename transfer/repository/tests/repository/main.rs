@@ -13,6 +13,7 @@ mod files;
 mod groups;
 mod interruptions;
 mod locks;
+mod marks;
 mod opening;
 mod pruning;
 mod restores;

@@ -7,15 +7,16 @@ use crate::repositories::opening;
 use crate::repositories::writers::writer;
 use crate::transfer_reports::Transfer;
 use isthmus_catalog::{
-    Catalog, Command, JobId, JobRecord, Level, RepositoryCommand, RepositoryRecord,
-    RepositorySettings, RepositoryTask,
+    Catalog, Command, JobId, JobRecord, Level, RepositoryCommand, RepositoryHealth,
+    RepositoryRecord, RepositorySettings, RepositoryTask,
 };
 use isthmus_mutation::Mutation;
-use isthmus_repository::{DamageSeen, Error, LockOwner, Meter, Repository, Writer};
+use isthmus_repository::{DamageSeen, Error, LockOwner, Meter, ReleasedLocks, Repository, Writer};
 use isthmus_runtime::{Instant, sleep};
 use isthmus_transfer::VolumeError;
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The pause between attempts begins at the first, and doubles up to the second.
@@ -40,6 +41,7 @@ pub struct Worker {
     is_backup: bool,
     is_prune: bool,
     report: Transfer,
+    released_locks: ReleasedLocks,
 }
 
 /// What one attempt works with.
@@ -72,6 +74,7 @@ impl Worker {
                 .repository_job()
                 .is_some_and(|it| it.task == RepositoryTask::Prune),
             report: own.transfers.begin(id, job.fence),
+            released_locks: ReleasedLocks::default(),
         }
     }
 
@@ -82,14 +85,23 @@ impl Worker {
     {
         let (mut failing_since, mut pause, mut fresh_starts) = (None, PAUSES.0, 0);
         loop {
-            let meter = Arc::new(Meter::new(None));
-            let attempt = async { work(self.begin(Arc::clone(&meter)).await?).await };
+            let (meter, opened) = (Arc::new(Meter::new(None)), OnceLock::new());
+            let attempt = async {
+                let attempt = self.begin(Arc::clone(&meter)).await?;
+                let repository = &attempt.repository;
+                opened.get_or_init(|| (repository.clone(), repository.unwritten_marks()));
+                work(attempt).await
+            };
             let settings = self.settings();
             let result = tokio::select! {
                 biased;
                 result = attempt => result,
                 error = self.watch(&meter) => Err(error),
             };
+            if let Some((repository, before)) = opened.get() {
+                self.keep_marks(before, &repository.unwritten_marks(), result.is_ok())
+                    .await;
+            }
             let error = match result {
                 Ok(result) => {
                     self.report_damage(&meter).await;
@@ -153,6 +165,34 @@ impl Worker {
                 .settings
                 .clone(),
         )
+    }
+
+    /// Keeps in the catalog the damage marks that the store has not taken, so that later jobs know of that damage.
+    async fn keep_marks(
+        &self,
+        before: &BTreeSet<String>,
+        after: &BTreeSet<String>,
+        has_succeeded: bool,
+    ) {
+        let added = after
+            .difference(before)
+            .take(RepositoryHealth::UNWRITTEN_MARKS_MAX);
+        let removed = before.difference(after).filter(|_| has_succeeded);
+        let (added, removed) = (
+            BTreeSet::from_iter(added.cloned()),
+            BTreeSet::from_iter(removed.cloned()),
+        );
+        if self.own.kvdb.catalog().level >= Level::FOURTH
+            && !(added.is_empty() && removed.is_empty())
+        {
+            let command = RepositoryCommand::NoteUnwrittenMarks {
+                job: self.job.0,
+                added,
+                removed,
+            };
+            // The catalog never refuses it at this level.
+            let _ = self.commit(Command::Repository(Box::new(command))).await;
+        }
     }
 
     /// Whatever any job finds out changes the cluster's claims (I20).
@@ -250,6 +290,7 @@ impl Worker {
                 let id = owner.strip_prefix(&prefix).and_then(|it| it.parse().ok());
                 id.is_some_and(|id| node.kvdb.catalog().jobs.has_ended(JobId(id)))
             }),
+            released: self.released_locks.clone(),
         };
         let repository = opening::open(&own, &name, &known.settings)
             .await?

@@ -45,7 +45,7 @@ pub async fn apply(
     let is_suspect = catalog
         .repositories
         .get(&attempt.name)
-        .is_some_and(|it| it.health.suspicion.is_some());
+        .is_some_and(|it| it.health.suspicion.is_some() || !it.health.unwritten_marks.is_empty());
     if is_suspect || attempt.meter.damage().is_some_and(|it| it.is_new) {
         if catalog.level < Level::FOURTH {
             // This level has no other way to warn.

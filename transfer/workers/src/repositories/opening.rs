@@ -42,12 +42,16 @@ pub async fn open(
     settings: &RepositorySettings,
 ) -> Result<Repository, Error> {
     let secrets = unseal(own, name, settings).await.map_err(Error::Invalid)?;
-    Repository::open(
+    let repository = Repository::open(
         &access(own, settings, &secrets),
         &settings.id,
         &own.machine.cache_folder(),
     )
-    .await
+    .await?;
+    let catalog = own.kvdb.catalog();
+    let record = catalog.repositories.get(name).into_iter();
+    let marks = record.flat_map(|it| it.health.unwritten_marks.iter().cloned());
+    Ok(repository.with_unwritten_marks(marks.collect()))
 }
 
 /// Opens the repository with the `given` settings over the `known` ones, or else creates it.

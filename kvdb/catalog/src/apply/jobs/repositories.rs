@@ -6,6 +6,7 @@
 //!               └─ GiveUp ──┴── the third time, or for a final reason ──▶ failed
 //! ```
 
+use super::repository_health::FULL_CHECK;
 use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, check_name, cut};
 use crate::command::{Cause, TaskFindings, TaskResult};
@@ -41,7 +42,15 @@ impl Catalog {
         task: &RepositoryTask,
         cause: &Cause,
     ) -> Result<Outcome, Refusal> {
-        self.repository(name)?;
+        let task = match (task, self.repository(name)?.health.may_lack_marks()) {
+            (
+                RepositoryTask::Check {
+                    read_per_mille: 0..1000,
+                },
+                true,
+            ) => &FULL_CHECK,
+            _ => task,
+        };
         let title = match task {
             RepositoryTask::Check {
                 read_per_mille: 0..=1000,

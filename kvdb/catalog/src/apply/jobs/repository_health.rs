@@ -12,6 +12,7 @@ use crate::record::{
     Catalog, Incident, JobId, JobOutcome, JobRecord, RepositoryHealth, RepositoryRecord,
     RepositoryTask,
 };
+use std::collections::BTreeSet;
 
 /// The user name of automatic checks. No user's name has a space.
 const CHECKER: &str = "the check schedule";
@@ -19,6 +20,11 @@ const CHECKER: &str = "the check schedule";
 const SUSPICION_DELAY_MS: u64 = 60_000;
 /// The least time between a check and an extra one.
 const RETRY_DELAY_MS: u64 = 3_600_000;
+/// Holds a folder and an id.
+const MARK_BYTES_MAX: usize = 128;
+pub(super) const FULL_CHECK: RepositoryTask = RepositoryTask::Check {
+    read_per_mille: 1000,
+};
 
 impl RepositoryRecord {
     /// The damage that a job or the last check has found, for people.
@@ -101,6 +107,33 @@ impl Catalog {
         let name = self.jobs.get(job).and_then(JobRecord::repository);
         let name = name.unwrap_or_default().to_owned();
         self.note_suspicion(&name, &format!("job {job}"), damage, at_ms)
+    }
+
+    pub(in crate::apply) fn note_unwritten_marks(
+        &mut self,
+        job: JobId,
+        added: &BTreeSet<String>,
+        removed: &BTreeSet<String>,
+    ) -> Outcome {
+        let Some(job) = self.jobs.get(job) else {
+            return Outcome::done(false);
+        };
+        let has_read_all = job.repository_job().is_some_and(|it| it.task == FULL_CHECK);
+        let name = job.repository().unwrap_or_default().to_owned();
+        self.edit_health(&name, |health| {
+            // Only a check of all data finds the damage whose marks were dropped.
+            if has_read_all || !health.may_lack_marks() {
+                for mark in removed {
+                    health.unwritten_marks.remove(mark);
+                }
+            }
+            for mark in added.iter().filter(|it| it.len() <= MARK_BYTES_MAX) {
+                if !health.may_lack_marks() {
+                    health.unwritten_marks.insert(mark.clone());
+                }
+            }
+        });
+        Outcome::done(true)
     }
 
     pub(in crate::apply) fn note_suspicion(

@@ -145,3 +145,39 @@ fn a_partial_backup_counts_only_for_the_volumes_that_it_has() {
     });
     assert_eq!(known, [(Some(new), None), (old, Some(job))]);
 }
+
+#[test]
+fn only_a_check_of_all_data_ends_an_overflow_of_unwritten_marks() {
+    let mut cluster = Cluster::with_health();
+    let marks = || {
+        (0..2 * RepositoryHealth::UNWRITTEN_MARKS_MAX)
+            .map(|it| it.to_string())
+            .collect()
+    };
+    let note = |job, added, removed| {
+        of(RepositoryCommand::NoteUnwrittenMarks {
+            job,
+            added,
+            removed,
+        })
+    };
+    let sample = cluster.checking();
+    cluster.done(note(sample, marks(), [].into()));
+    cluster.done(note(sample, [].into(), marks()));
+    assert_eq!(
+        cluster.health().unwritten_marks.len(),
+        RepositoryHealth::UNWRITTEN_MARKS_MAX
+    );
+    cluster.finish_with(sample, TaskResult::default(), TaskFindings::default());
+
+    let next = cluster.checking();
+    let job = cluster.catalog.jobs.get(next).unwrap().repository_job();
+    assert_eq!(
+        job.unwrap().task,
+        RepositoryTask::Check {
+            read_per_mille: 1000
+        }
+    );
+    cluster.done(note(next, [].into(), marks()));
+    assert!(cluster.health().unwritten_marks.is_empty());
+}
