@@ -2,9 +2,10 @@
 
 use isthmus_engine::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::group::{EntryName, LogId, Vote};
-use crate::runtime::{self, InstantOf, Runtime};
+use crate::runtime::{self, Instant as _, InstantOf, Runtime};
 
 /// How far a member takes part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +42,8 @@ pub(crate) struct Gate<R: Runtime> {
     pub(crate) parted: BTreeSet<NodeId>,
     /// A leader, and its entry in the place of one that is committed here.
     pub(crate) contradiction: Option<(Vote, EntryName)>,
+    /// When the latest series of contradictions began, and when its last one came.
+    dispute: Option<(InstantOf<R>, InstantOf<R>)>,
     /// A leader, and the highest commit position that it has announced.
     pub(crate) announced: Option<(Vote, LogId)>,
     /// When it last followed a leader, or led a majority.
@@ -64,6 +67,7 @@ impl<R: Runtime> Gate<R> {
             unheard: BTreeSet::new(),
             parted: BTreeSet::new(),
             contradiction: None,
+            dispute: None,
             announced: None,
             led_at: runtime::now::<R>(),
         }
@@ -72,6 +76,15 @@ impl<R: Runtime> Gate<R> {
     /// Notes a peer's process. Returns whether this one may have run beside an earlier one of that node.
     pub(crate) fn meet(&mut self, node: NodeId, process: u64) -> bool {
         (self.met.as_mut()).is_none_or(|met| *met.entry(node).or_insert(process) != process)
+    }
+
+    /// Notes a contradiction. Returns for how long they have come, in any terms, without a longer pause than `pause_max`.
+    pub(crate) fn note_dispute(&mut self, pause_max: Duration) -> Duration {
+        let now = runtime::now::<R>();
+        let ongoing = self.dispute.filter(|(_, last)| last.elapsed() <= pause_max);
+        let since = ongoing.map_or(now, |(since, _)| since);
+        self.dispute = Some((since, now));
+        since.elapsed()
     }
 
     /// It is in touch with the group.

@@ -109,7 +109,7 @@ impl<R: Runtime> Shared<R> {
             {
                 Err("another voter holds a newer log")
             }
-            Protocol::Append(request) => self.lets_in_append(&mut gate, request),
+            Protocol::Append(request) => self.lets_in_append(&mut gate, from, request),
             _ => Ok(()),
         }
     }
@@ -150,6 +150,7 @@ impl<R: Runtime> Shared<R> {
     fn lets_in_append(
         &self,
         gate: &mut Gate<R>,
+        from: NodeId,
         request: &AppendEntriesRequest<Types<R>>,
     ) -> Result<(), &'static str> {
         if request.vote < self.raft.metrics().borrow_watched().vote {
@@ -178,9 +179,19 @@ impl<R: Runtime> Shared<R> {
         };
         gate.contradiction = Some((request.vote, other));
         // While another leader is heard, it is this one that went back.
-        if gate.led_at.elapsed() > self.config.reachable_within {
+        if gate.led_at.elapsed() > self.config.reachable_within || self.gives_way(gate, from) {
             self.admit(gate, Admission::Outvoted);
         }
         Err(OUTVOTED)
+    }
+
+    /// After a fork, each side may have a majority of its own voters. Their leaders then depose each other for as long as both take part.
+    ///
+    /// The side that went on without the `rival` gives way first: the rival may hold what that side has lost.
+    fn gives_way(&self, gate: &mut Gate<R>, rival: NodeId) -> bool {
+        let (catalog, period) = (self.catalog(), self.config.reachable_within);
+        let was_silent = (catalog.nodes.values()).any(|it| it.went_on_without.contains(&rival));
+        let patience = period * if was_silent { 2 } else { 3 };
+        gate.note_dispute(period) > patience && !Mutation::LeadOnAlone.is_on()
     }
 }

@@ -31,19 +31,27 @@ fn what_failed_once_breaks_no_rule() {
     run_all(&scenarios);
 }
 
+fn trace_of(path: &str) -> String {
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_simulation"))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args(["replay", path, "--trace"])
+        .output()
+        .unwrap();
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn of_two_groups_the_one_with_the_unconfirmed_past_gives_way() {
+    let trace = trace_of("scenarios/two-groups-depose-each-other.txt");
+    let (_, rest) = trace.split_once("outvoted members: [").unwrap();
+    let (outvoted, _) = rest.split_once(']').unwrap();
+    assert!(["0", "2", "0, 2"].contains(&outvoted), "{outvoted}");
+}
+
 /// No rule shows this: where blocks have rotted, the end of a run deletes the snapshots.
 #[test]
 fn an_evacuation_carries_the_lost_blocks_of_a_snapshot_along() {
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_simulation"))
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .args([
-            "replay",
-            "scenarios/lost-blocks-of-a-snapshot.txt",
-            "--trace",
-        ])
-        .output()
-        .unwrap();
-    let trace = String::from_utf8(output.stdout).unwrap();
+    let trace = trace_of("scenarios/lost-blocks-of-a-snapshot.txt");
     let (with_snapshot, _) = trace.split_once("faults end").unwrap();
     assert!(with_snapshot.contains("a2  v1: bad blocks"));
     assert!(with_snapshot.contains("Job(End { job: JobId(1), fence: 1, failure: None })"));

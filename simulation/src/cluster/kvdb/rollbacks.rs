@@ -5,6 +5,7 @@ use super::Kvdb;
 use crate::group::Group;
 use crate::schedule::SECOND;
 use isthmus_catalog::Catalog;
+use isthmus_kvdb::Admission;
 use std::sync::Arc;
 
 impl Kvdb {
@@ -74,7 +75,12 @@ impl Simulation {
             let agree = (1..group.members()).all(|index| group.catalog(index) == group.catalog(0));
             group.needs_operator() || agree && group.leader().is_some()
         });
-        self.note("kvdb", || "has lost what it had committed".into());
+        let outvoted = Vec::from_iter(
+            (0..group.members()).filter(|it| group.admission(*it) == Some(Admission::Outvoted)),
+        );
+        self.note("kvdb", || {
+            format!("has lost what it had committed; outvoted members: {outvoted:?}")
+        });
         self.summary.forked += 1;
         self.finished = true;
         if let Err(what) = led {
