@@ -29,7 +29,7 @@ use copier::Copier;
 use draft::Draft;
 use files::{Files, LISTS_NAME};
 use isthmus_transfer::{Image, VolumeError};
-use notes::Notes;
+use notes::{Note, Notes};
 use plan::{Base, Plan};
 use request::{BackupRequest, BackupVolume};
 use serde_json::json;
@@ -83,9 +83,6 @@ impl Repository {
             Ok(manifest.backup)
         })
         .await;
-        if outcome.is_ok() {
-            notes.remove().await;
-        }
         if staged.is_some() && matches!(outcome, Ok(_) | Err(Error::Collision { .. })) {
             // A later sweep deletes the files if this one fails.
             let _ = self.sweep_staged(&lock, staged).await;
@@ -135,7 +132,9 @@ impl<I: Image> Run<'_, I> {
         for plan in plans.clone() {
             meter.planned(blocking(move || copier::unknown_bytes(&plan)).await?);
         }
-        let mut uploader = Uploader::new(self.lock, self.notes, earlier, meter);
+        // It explains the first packs, if this attempt never indexes them.
+        self.notes.write(Note::default()).await?;
+        let mut uploader = Uploader::new(self.lock, self.notes, earlier.unwrap_or_default(), meter);
         let copier = Copier {
             repository,
             index: &index,
@@ -160,7 +159,12 @@ impl<I: Image> Run<'_, I> {
             .write_trees(&copier, &mut uploader, request.files.clone())
             .await?;
         uploader.counts().copy_to(&mut draft.manifest.backup);
-        self.commit(&index, root, draft).await
+        let stored = self.commit(&index, root, draft).await?;
+        // The next prune needs the notes to tell an earlier attempt's strays from a missing backup's.
+        if earlier.is_none() || !index.has_strays() {
+            self.notes.remove().await;
+        }
+        Ok(stored)
     }
 
     fn finished(&self, backups: &[Stored]) -> Option<Stored> {

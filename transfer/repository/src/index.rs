@@ -84,6 +84,16 @@ impl Index {
         })
     }
 
+    pub fn pack_ids(&self) -> impl Iterator<Item = Id> {
+        let headless = self.headless.iter().map(|it| it.id);
+        self.packs.iter().map(|it| it.id).chain(headless)
+    }
+
+    /// Whether the store has a pack that no index file names.
+    pub fn has_strays(&self) -> bool {
+        !self.headless.is_empty() || self.packs.iter().any(|it| !it.is_indexed)
+    }
+
     pub fn place_count(&self) -> usize {
         self.table.records
     }
@@ -129,6 +139,7 @@ impl Index {
         lock: &Lock,
         meter: &Meter,
     ) -> Result<u64, Error> {
+        repository.list_strays(self).await?;
         let mut headers = self.sources.clone();
         headers.retain(|it| matches!(it, Source::Header(_)));
         let mut writer = file::Writer::new(repository, lock, meter);

@@ -39,6 +39,7 @@ mod segments;
 mod snapshot;
 mod staging;
 mod store;
+mod strays;
 mod task;
 mod tree;
 

@@ -18,9 +18,11 @@ use crate::probe::PROBES;
 use crate::receipts::{FORGOTTEN, FORGOTTEN_FOR_MS};
 use crate::repository::Repository;
 use crate::store::UNFINISHED;
+use crate::strays::sweep_path;
 use futures_util::future::try_join_all;
 use repack::Repacker;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::mem::take;
 use std::sync::Arc;
 use usage::Usage;
 
@@ -52,6 +54,8 @@ pub struct PruneReport {
     pub is_cut_short: bool,
     /// The number of backups whose files are missing, and whose data was kept in case they return.
     pub spared_backups: u64,
+    /// The number of packs that were kept because they may belong to a backup whose other files are all missing.
+    pub held_packs: u64,
     /// Whether nothing was deleted, because it is unknown which data a missing backup needs.
     pub is_postponed: bool,
 }
@@ -89,9 +93,10 @@ struct Run<'a> {
 
 impl Run<'_> {
     async fn run(&self) -> Result<PruneReport, Error> {
-        let (index, usage) = self.survey().await?;
+        let (index, mut usage) = self.survey().await?;
         let mut report = PruneReport {
             spared_backups: usage.spared_backups,
+            held_packs: usage.held.len() as u64,
             is_postponed: usage.is_uncertain,
             ..PruneReport::default()
         };
@@ -102,7 +107,8 @@ impl Run<'_> {
             BTreeMap::from_iter(index.headless.iter().map(|it| (it.id, it.bytes))),
             BTreeMap::new(),
         );
-        let mut kept = HashSet::new();
+        unindexed.retain(|id, _| !usage.held.contains(id));
+        let (mut kept, needless_lists) = (HashSet::new(), take(&mut usage.needless_lists));
         for (pack, used_bytes) in index.packs.iter().zip(&usage.used_bytes) {
             let bytes = pack.bytes.unwrap_or(0);
             match (used_bytes, pack.is_indexed) {
@@ -127,6 +133,7 @@ impl Run<'_> {
         );
         // These make room for the new index.
         self.delete_packs(&unindexed, &mut report).await?;
+        self.repository.note_sweep().await?;
         self.unindex(&unused).await?;
         self.delete_packs(&unused, &mut report).await?;
         self.repack(
@@ -144,7 +151,8 @@ impl Run<'_> {
             .repository
             .needless_deletion_records(&index, &kept)
             .await?;
-        leftovers.extend(records.into_iter().map(|it| (it, 0)));
+        let paths = records.into_iter().chain(needless_lists);
+        leftovers.extend(paths.chain([sweep_path()]).map(|it| (it, 0)));
         let now_ms = self.lock.confirm().await?;
         let abandoned = [notes::FOLDER, PROBES, UNFINISHED].map(|it| (it, LEFTOVER_AGE_MS));
         for (folder, age_ms) in abandoned.into_iter().chain([(FORGOTTEN, FORGOTTEN_FOR_MS)]) {
@@ -279,6 +287,7 @@ impl Run<'_> {
                 writer.add(pack).await?;
             }
             writer.flush().await?;
+            repository.note_sweep().await?;
             self.unindex(&drained).await?;
             self.delete_packs(&drained, report).await?;
             drained.keys().for_each(|it| _ = kept.remove(it));

@@ -20,7 +20,7 @@ pub(crate) const FORGOTTEN: &str = "isthmus/forgotten";
 /// Long enough for a cluster to return after a disaster.
 pub(crate) const FORGOTTEN_FOR_MS: i64 = 90 * 24 * 3_600_000;
 /// `restic forget` leaves receipts too, so they must expire.
-const SPARED_FOR_MS: i64 = 30 * 24 * 3_600_000;
+pub(crate) const SPARED_FOR_MS: i64 = 30 * 24 * 3_600_000;
 const FILE_BYTES_MAX: u64 = 4096;
 const UNKNOWN_TREE: Id = Id([0; 32]);
 
@@ -87,6 +87,7 @@ impl Repository {
         for &tree in &orphans {
             self.record_deletion(tree).await?;
         }
+        self.give_up_strays().await?;
         Ok(absent.len() + orphans.len())
     }
 

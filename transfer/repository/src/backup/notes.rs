@@ -49,21 +49,21 @@ impl Notes {
             .await
     }
 
-    /// Fills in the chunks that earlier attempts have stored, and returns those attempts' counts.
+    /// Fills in the chunks that earlier attempts have stored, and returns those attempts' counts, if there were any.
     pub async fn apply(
         &self,
         plans: &[Plan],
         index: &Arc<Index>,
         meter: &Meter,
-    ) -> Result<Counts, Error> {
-        let mut sum = Counts::default();
+    ) -> Result<Option<Counts>, Error> {
+        let mut sum = None::<Counts>;
         for path in self.paths().await? {
             let note: Note = match self.repository.load(path, FILE_BYTES_MAX).await {
                 Ok(Some(note)) => note,
                 Ok(None) | Err(Error::Unreadable { .. }) => continue,
                 Err(error) => return Err(error),
             };
-            sum.add(note.counts);
+            sum.get_or_insert_default().add(note.counts);
             let (plans, index) = (plans.to_vec(), index.clone());
             let applied = blocking(move || {
                 for (volume, chunk_bytes, chunk, id) in note.chunks {

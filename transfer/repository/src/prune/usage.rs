@@ -1,17 +1,18 @@
 //! Finds the blobs that snapshots need, and chooses the packs to rewrite.
 
 use crate::error::Error;
-
-use crate::index::{Index, Place};
+use crate::id::Id;
+use crate::index::{Index, PackState, Place};
 use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::receipts::Absent;
 use crate::repository::Repository;
 use crate::snapshot;
+use crate::strays::StrayList;
 use crate::task::blocking;
 use crate::tree::reader::{self, Walk};
 use serde::de::IgnoredAny;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::mem::take;
 use std::sync::Arc;
 
@@ -46,6 +47,10 @@ pub(super) struct Usage {
     pub spared_backups: u64,
     /// Whether a missing backup's tree is missing or unreadable, so that any blob may be used.
     pub is_uncertain: bool,
+    /// The strays with unused data that count as fully used.
+    pub held: HashSet<Id>,
+    /// The paths of the lists of strays that hold nothing.
+    pub needless_lists: Vec<String>,
 }
 
 impl Usage {
@@ -61,6 +66,8 @@ impl Usage {
             spares: BTreeSet::new(),
             spared_backups: 0,
             is_uncertain: false,
+            held: HashSet::new(),
+            needless_lists: Vec::new(),
         };
         let (mut walk, present) = (
             Walk::default(),
@@ -93,7 +100,29 @@ impl Usage {
                 .walk(repository, index, &mut take(&mut walk), kind, meter)
                 .await?;
         }
+        usage.hold(index, repository.list_strays(index).await?, now_ms);
         Ok(usage)
+    }
+
+    fn hold(&mut self, index: &Index, lists: Vec<StrayList>, now_ms: i64) {
+        let packs = index.packs.iter().zip(&self.used_bytes);
+        let has_unused = |(pack, used): (&PackState, &u64)| {
+            (pack.is_sound && pack.bytes > Some(used + HEADER_BYTES)).then_some(pack.id)
+        };
+        let headless = index.headless.iter().map(|it| it.id);
+        let at_risk = HashSet::<Id>::from_iter(packs.filter_map(has_unused).chain(headless));
+        for mut list in lists {
+            list.packs.retain(|it| at_risk.contains(it));
+            match list.packs.is_empty() || list.has_expired(now_ms) {
+                true => self.needless_lists.push(list.path()),
+                false => self.held.extend(list.packs),
+            }
+        }
+        for (pack, used) in index.packs.iter().zip(&mut self.used_bytes) {
+            if self.held.contains(&pack.id) {
+                *used = pack.bytes.unwrap_or(0);
+            }
+        }
     }
 
     pub fn has(&self, place: &Place) -> bool {

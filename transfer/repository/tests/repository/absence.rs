@@ -4,6 +4,7 @@ use crate::disk::*;
 use crate::site::*;
 use isthmus_repository::*;
 use std::fs;
+use std::path::PathBuf;
 
 #[tokio::test]
 async fn a_lost_or_damaged_index_is_rebuilt_from_the_packs() {
@@ -182,6 +183,65 @@ async fn a_prune_spares_a_missing_backup_without_a_receipt_until_it_expires_or_i
         }
         assert_eq!(prune(&repository).await.unwrap().deleted_packs, 3);
         assert!(site.files("isthmus/deleted").is_empty());
+    }
+}
+
+/// Removes files. The result puts them back.
+fn hide(paths: Vec<PathBuf>) -> impl Fn() {
+    let files = Vec::from_iter(paths.into_iter().map(|it| (fs::read(&it).unwrap(), it)));
+    files.iter().for_each(|it| fs::remove_file(&it.1).unwrap());
+    move || files.iter().for_each(|it| fs::write(&it.1, &it.0).unwrap())
+}
+
+/// All files of the only backup, except the pack with its volume's data.
+fn metadata_files(site: &Site) -> Vec<PathBuf> {
+    let folders = ["snapshots", "index", "isthmus/receipts"].map(|it| site.files(it));
+    [&folders.concat(), &site.packs()[1..]].concat()
+}
+
+#[tokio::test]
+async fn a_prune_holds_the_packs_of_an_unknown_backup_until_they_expire_or_are_given_up() {
+    for expires in [true, false] {
+        let site = Site::folder();
+        let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+        let first = back_up(&repository, &mut disk, 1, None).await;
+        let put_back = hide(metadata_files(&site));
+        for _ in 0..2 {
+            let report = prune(&repository).await.unwrap();
+            assert_eq!((report.deleted_packs, report.held_packs), (0, 1));
+        }
+        assert_eq!(site.files("isthmus/strays").len(), 1);
+        put_back();
+        assert_restores(&repository, &first, &disk.data).await;
+
+        drop(hide(metadata_files(&site)));
+        if expires {
+            let list = fs::File::open(&site.files("isthmus/strays")[0]).unwrap();
+            list.set_modified(std::time::UNIX_EPOCH).unwrap();
+        } else {
+            repository.forget_missing(&Meter::default()).await.unwrap();
+        }
+        assert_eq!(prune(&repository).await.unwrap().deleted_packs, 1);
+        assert!(site.is_tidy());
+    }
+}
+
+#[tokio::test]
+async fn a_rebuilt_index_does_not_give_up_an_unknown_backups_share_of_a_pack() {
+    for is_checked in [true, false] {
+        let site = Site::folder();
+        let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+        let first = back_up(&repository, &mut disk, 1, None).await;
+        let paths = metadata_files(&site);
+        // Half of the first pack stays in use.
+        back_up(&repository, &mut Disk::full(MIB / 2, 1), 2, None).await;
+        let put_back = hide(paths);
+        if is_checked {
+            assert!(check(&repository, 0).await.reindexed_packs > 0);
+        }
+        assert_eq!(prune(&repository).await.unwrap().deleted_packs, 0);
+        put_back();
+        assert_restores(&repository, &first, &disk.data).await;
     }
 }
 

@@ -105,6 +105,30 @@ async fn a_backup_may_stop_after_any_write() {
 }
 
 #[tokio::test]
+async fn a_prune_deletes_the_unindexed_pack_of_an_interrupted_backup() {
+    for is_resumed in [false, true] {
+        let site = Site::bucket();
+        let (repository, disk) = (as_job(site.create().await), Disk::full(128 * KIB, 1));
+        let rewinder = Rewinder::new(&site);
+        for writes in 0..WRITES_MAX {
+            rewinder.rewind();
+            site.set_faults(expiring(writes));
+            try_back_up(&repository, &disk, 1, None).await.unwrap_err();
+            if !site.packs().is_empty() {
+                break;
+            }
+        }
+        site.set_faults(Faults::default());
+        assert_eq!((site.packs().len(), site.files("index").len()), (1, 0));
+        if is_resumed {
+            try_back_up(&repository, &disk, 1, None).await.unwrap();
+        }
+        let report = prune(&repository).await.unwrap();
+        assert_eq!((report.deleted_packs, report.held_packs), (1, 0));
+    }
+}
+
+#[tokio::test]
 async fn a_prune_may_stop_after_any_write() {
     let site = Site::bucket();
     let repository = as_job(site.create().await);
@@ -204,7 +228,7 @@ async fn a_dropped_backup_resumes_at_its_last_checkpoint() {
     );
     tokio::select! {
         _ = repository.backup(request(hanging, 1, None), &meter) => panic!("it hangs"),
-        () = until(|| !site.files("isthmus/progress").is_empty()) => {}
+        () = until(|| site.files("isthmus/progress").len() > 1) => {}
     }
     disk.take_moved();
     let backup = try_back_up(&repository, &disk, 1, None).await.unwrap();

@@ -170,6 +170,11 @@ pub async fn prune(attempt: &Attempt, findings: &mut TaskFindings) -> Result<Tas
         "missing backups whose data stays for 30 days, or until domain-ctl delete backup missing",
         report.spared_backups,
     );
+    add_count(
+        &mut summary,
+        "packs of unknown backups, which stay for 30 days, or until domain-ctl delete backup missing",
+        report.held_packs,
+    );
     if report.is_cut_short {
         summary.push_str("; the store is too full to rewrite more");
     }
