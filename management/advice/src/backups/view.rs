@@ -48,14 +48,21 @@ pub fn repository(name: &str, record: &RepositoryRecord) -> Repository {
 /// A volume's newest backup in any repository.
 pub fn newest(catalog: &Catalog, id: VolumeId) -> Option<NewestBackup> {
     let (repository, point) = catalog.newest_backup(id)?;
-    let health = &catalog.repositories.get(repository)?.health;
+    let record = catalog.repositories.get(repository)?;
     Some(NewestBackup {
-        in_doubt: health.suspicion.is_some() || health.failed_check.is_some(),
+        in_doubt: suspicion(record).is_some() || record.health.failed_check.is_some(),
         volume: catalog.volumes.get(&id)?.name.clone(),
         repository: repository.to_owned(),
         id: point.id.clone(),
         time_ms: point.at_ms,
     })
+}
+
+/// Damage that a job has met, and that no check has examined. A job that was cancelled may have left nothing but a mark.
+fn suspicion(record: &RepositoryRecord) -> Option<&str> {
+    let is_unreported = !record.health.unwritten_marks.is_empty() && record.damage().is_none();
+    let text = record.health.suspicion.as_ref().map(|it| it.text.as_str());
+    text.or(is_unreported.then_some("the store has not taken the record of a damaged file"))
 }
 
 /// The newest backups of the `count` volumes that were backed up longest ago.
@@ -177,11 +184,10 @@ fn health(facts: &Facts, name: &str, record: &RepositoryRecord) -> Vec<(String, 
         .failed_prune
         .as_ref()
         .filter(|it| facts.now_ms.saturating_sub(it.at_ms) < FAILED_PRUNE_MS_MAX);
-    if let Some(it) = &health.suspicion {
+    if let Some(damage) = suspicion(record) {
         warnings.push((
             format!(
-                "a job found damage in repository {name}, so its backups may not restore: {}",
-                it.text
+                "a job found damage in repository {name}, so its backups may not restore: {damage}"
             ),
             format!("domain-ctl check repository {name}"),
         ));
@@ -236,4 +242,24 @@ fn failed<'a>(catalog: &'a Catalog, record: &RepositoryRecord) -> BTreeMap<JobId
         }
     }
     failed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mark_that_no_job_has_reported_puts_a_repository_in_doubt() {
+        let mut record = RepositoryRecord {
+            settings: Default::default(),
+            created_ms: 0,
+            checked: None,
+            pruned_ms: None,
+            volumes: Default::default(),
+            health: Default::default(),
+        };
+        assert_eq!(suspicion(&record), None);
+        record.health.unwritten_marks.insert("a mark".to_owned());
+        assert!(suspicion(&record).is_some());
+    }
 }
