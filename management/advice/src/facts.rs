@@ -145,6 +145,17 @@ impl Facts {
         answering(&self.catalog, &self.observations)
     }
 
+    /// Whether a volume's restore can neither go on nor be undone, because only inactive sites have the volume.
+    pub fn is_restore_stranded(&self, record: &VolumeRecord) -> bool {
+        record.restore.is_some()
+            && !record.is_standby
+            && !record.in_sync.is_empty()
+            && !record
+                .in_sync
+                .iter()
+                .any(|it| self.in_active_domain(it.node))
+    }
+
     /// Whether a node's domain is active.
     pub fn in_active_domain(&self, node: NodeId) -> bool {
         let domain = self

@@ -29,6 +29,14 @@ pub fn facts(catalog: &Catalog, record: &VolumeRecord, shown: &Volume) -> Vec<St
     half.into_iter().chain(failure).collect()
 }
 
+/// The way on if the only site with the volume never returns.
+pub fn give_up(record: &VolumeRecord) -> Remedy {
+    remedy(
+        format!("domain-ctl delete volume {}", record.name),
+        "only if its site is lost for good: ends the restore, and gives up the volume's content; a backup can then be restored under its name",
+    )
+}
+
 pub fn remedies(catalog: &Catalog, record: &VolumeRecord) -> Vec<Remedy> {
     let name = &record.name;
     let restore_to = |id, consequence: &str| {

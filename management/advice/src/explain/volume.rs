@@ -38,7 +38,9 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
     remedies.extend(story.service_remedies());
     remedies.extend(last_copy::degrade(facts, id));
     remedies.extend(story.sync_remedies());
-    if story.shows_restores() {
+    if facts.is_restore_stranded(record) {
+        remedies.push(restores::give_up(record));
+    } else if story.shows_restores() {
         remedies.extend(restores::remedies(&facts.whole_catalog, record));
     }
     remedies.extend(differences::remedies(facts, id, record));

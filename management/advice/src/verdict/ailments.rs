@@ -207,7 +207,10 @@ impl Case<'_> {
         let restore = self.shown.restore.as_ref()?;
         let how = restore.receiving.as_ref().map_or("restored", |it| &it.how);
         let text = format!("[is|are] being {how}, and [takes|take] no clients");
-        let next = format!("wait: domain-ctl describe volume {}", self.shown.name);
+        let next = match self.facts.is_restore_stranded(self.record) {
+            true => self.explain(),
+            false => format!("wait: domain-ctl describe volume {}", self.shown.name),
+        };
         Some(Ailment {
             since_ms: Some(restore.since_ms),
             ..Ailment::new(Warning, text, next)

@@ -296,7 +296,7 @@ fn a_backup_whose_snapshot_was_lost_with_a_site_makes_way_for_the_next() {
 }
 
 #[test]
-fn a_restore_whose_new_volume_was_lost_with_a_site_fails_and_can_be_repeated() {
+fn a_restore_whose_volume_was_lost_with_a_site_can_be_repeated() {
     let mut cluster = Cluster::start(&Options::with_volume(8 * MIB as u64));
     let store = Store::start();
     store.add_to(&cluster);
@@ -309,6 +309,10 @@ fn a_restore_whose_new_volume_was_lost_with_a_site_fails_and_can_be_repeated() {
         &["--volume", DEMO, "--limit", "128KiB/s", "--no-wait"],
     ));
     under_way(&cluster, "2");
+    cluster.done(&["create", "volume", "young", "--size", "8MiB"]);
+    let in_place = Vec::from_iter("--volume demo --in-place --limit 128KiB/s --no-wait".split(' '));
+    cluster.done(&restore("young", &in_place));
+    job_when(&cluster, "3", "runs", |it| it.state == JobState::Running);
     cluster.kill(Node::A1);
     cluster.start_node(Node::B1);
     let deactivate = "deactivate clusterdomain site-a --accept-data-loss --wait";
@@ -317,6 +321,13 @@ fn a_restore_whose_new_volume_was_lost_with_a_site_fails_and_can_be_repeated() {
         it.state == JobState::Failed
     });
 
-    cluster.until_done(&restore("copy", &["--volume", DEMO]), SOON);
-    assert_eq!(content(&cluster, Node::B1, "copy"), expected);
+    // Its content may still return with the site, so the operator decides.
+    let explanation = cluster.done(&["explain", "volume", "young"]);
+    assert_says(&explanation, "domain-ctl delete volume young");
+    cluster.done(&["delete", "volume", "young"]);
+
+    for name in ["copy", "young"] {
+        cluster.until_done(&restore(name, &["--volume", DEMO]), SOON);
+        assert_eq!(content(&cluster, Node::B1, name), expected);
+    }
 }
