@@ -310,6 +310,7 @@ fn a_restore_whose_volume_was_lost_with_a_site_can_be_repeated() {
     ));
     under_way(&cluster, "2");
     cluster.done(&["create", "volume", "young", "--size", "8MiB"]);
+    write(&cluster, Node::A1, "young", (0, MIB), 2);
     let in_place = Vec::from_iter("--volume demo --in-place --limit 128KiB/s --no-wait".split(' '));
     cluster.done(&restore("young", &in_place));
     job_when(&cluster, "3", "runs", |it| it.state == JobState::Running);
