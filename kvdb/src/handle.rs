@@ -13,6 +13,7 @@ use crate::error::KvdbError;
 use crate::group::MemberId;
 use crate::log_store::LogStore;
 use crate::machine::Raft;
+use crate::membership::HandOver;
 use crate::metrics::{KvdbMetrics, members};
 use crate::peers::Peers;
 use crate::runtime::{self, InstantOf, Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
@@ -41,6 +42,7 @@ pub(crate) struct Shared<R: Runtime> {
     pub(crate) gate: Mutex<Gate<R>>,
     /// When the last append came that Raft took from a leader.
     pub(crate) leader_heard: Mutex<Option<InstantOf<R>>>,
+    pub(crate) handed_over: Mutex<Option<HandOver<R>>>,
     pub(crate) storage: Storage<R>,
     pub(crate) published: WatchReceiverOf<R, Arc<Catalog>>,
     pub(crate) requests: AtomicU64,

@@ -1,15 +1,24 @@
 //! How the group stands, and one change of it. Which change is due, `isthmus-control` decides.
 
 use isthmus_catalog::members::{MemberId, Roster, Step};
+use openraft::raft::VoteRequest;
 use openraft::{ChangeMembers, EmptyNode};
 use std::time::Duration;
 
+use crate::group::Vote;
 use crate::handle::{Kvdb, Shared};
 use crate::metrics::{contacts, members};
-use crate::runtime::{self, Runtime, WatchReceiver as _};
+use crate::runtime::{self, Instant as _, InstantOf, Runtime, WatchReceiver as _};
 
 /// A step is waited for at most so long.
 const STEP_WITHIN: Duration = Duration::from_secs(5);
+
+/// The first attempt in a term to hand the leadership over.
+pub(crate) struct HandOver<R: Runtime> {
+    vote: Vote,
+    to: MemberId,
+    begun: InstantOf<R>,
+}
 
 impl<R: Runtime> Kvdb<R> {
     /// How the group stands, if this member believes to lead it. Asks nobody.
@@ -69,8 +78,33 @@ impl<R: Runtime> Shared<R> {
         }
     }
 
+    /// A leader that hands over sends no more heartbeats in its term. If the others were rolled back meanwhile, they wait for its log, and
+    /// elect nobody. So it steps down if no successor appears, and can be elected again.
+    pub(crate) async fn end_stalled_hand_over(&self) {
+        let Some(HandOver { vote, to, begun }) = *self.handed_over.lock() else {
+            return;
+        };
+        let has_successor = self.raft.metrics().borrow_watched().vote != vote;
+        if !has_successor && begun.elapsed() > self.config.election_timeout * 6 {
+            // Only a higher vote deposes an openraft leader. Nobody counts this one, because its answer goes nowhere.
+            let request = VoteRequest {
+                vote: Vote::new(vote.leader_id.term + 1, to),
+                last_log_id: self.log.last(),
+                leadership_transfer: true,
+            };
+            report("step down", self.raft.vote(request).await.map(drop));
+        }
+    }
+
     async fn hand_over(&self, to: MemberId) {
         let mut changes = self.raft.metrics();
+        let vote = changes.borrow_and_update().vote;
+        let begun = runtime::now::<R>();
+        {
+            let mut last = self.handed_over.lock();
+            last.take_if(|it| it.vote != vote);
+            last.get_or_insert(HandOver { vote, to, begun });
+        }
         report(
             "hand the leadership over",
             self.raft.trigger().transfer_leader(to).await,

@@ -40,6 +40,9 @@ pub(crate) async fn keep<R: Runtime>(shared: Weak<Shared<R>>) {
         {
             return;
         }
+        if leads && admission == Admission::Current && !kvdb.stands_aside() {
+            Box::pin(kvdb.end_stalled_hand_over()).await;
+        }
         let pause = rest.unwrap_or(kvdb.config.heartbeat);
         drop(kvdb);
         if let Ok(Err(_)) = runtime::timeout::<R, _>(pause, role.changed()).await {

@@ -121,6 +121,7 @@ impl<R: Runtime> Kvdb<R> {
             log,
             assembly: Mutex::new(None),
             leader_heard: Mutex::new(None),
+            handed_over: Mutex::new(None),
             storage,
             published,
             requests: AtomicU64::new(0),

@@ -91,6 +91,10 @@ impl Simulation {
         self.finished
     }
 
+    pub(crate) fn describe_kvdb(&self) -> String {
+        self.kvdb.describe_members()
+    }
+
     pub(crate) fn hash(&self) -> u64 {
         self.timeline.hash()
     }

@@ -86,7 +86,10 @@ impl World {
                 .values()
                 .any(|it| it.state != DomainState::Active)
         {
-            return Some(format!("{name}: a site stays inactive, or a node away"));
+            let members = self.ends[end].cluster.describe_kvdb();
+            return Some(format!(
+                "{name}: a site stays inactive, or a node away{members}"
+            ));
         }
         let (id, volume) = (catalog.volumes.live()).find(|(id, it)| {
             !it.is_closed_by_restore() && it.in_sync.len() != it.replicas.len() && !is_excused(**id)
