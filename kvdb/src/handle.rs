@@ -10,10 +10,9 @@ use crate::admission::Gate;
 use crate::assembly::Assembly;
 use crate::config::KvdbConfig;
 use crate::error::KvdbError;
-use crate::group::MemberId;
+use crate::group::{MemberId, Vote};
 use crate::log_store::LogStore;
 use crate::machine::Raft;
-use crate::membership::HandOver;
 use crate::metrics::{KvdbMetrics, members};
 use crate::peers::Peers;
 use crate::runtime::{self, InstantOf, Runtime, Tokio, WatchReceiver as _, WatchReceiverOf};
@@ -142,6 +141,13 @@ impl<R: Runtime> Kvdb<R> {
     pub fn member(&self) -> MemberId {
         self.shared.member()
     }
+}
+
+/// The first attempt in a term to hand the leadership over.
+pub(crate) struct HandOver<R: Runtime> {
+    pub vote: Vote,
+    pub to: MemberId,
+    pub begun: InstantOf<R>,
 }
 
 impl<R: Runtime> Shared<R> {

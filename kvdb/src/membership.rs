@@ -6,19 +6,12 @@ use openraft::{ChangeMembers, EmptyNode};
 use std::time::Duration;
 
 use crate::group::Vote;
-use crate::handle::{Kvdb, Shared};
+use crate::handle::{HandOver, Kvdb, Shared};
 use crate::metrics::{contacts, members};
-use crate::runtime::{self, Instant as _, InstantOf, Runtime, WatchReceiver as _};
+use crate::runtime::{self, Instant as _, Runtime, WatchReceiver as _};
 
 /// A step is waited for at most so long.
 const STEP_WITHIN: Duration = Duration::from_secs(5);
-
-/// The first attempt in a term to hand the leadership over.
-pub(crate) struct HandOver<R: Runtime> {
-    vote: Vote,
-    to: MemberId,
-    begun: InstantOf<R>,
-}
 
 impl<R: Runtime> Kvdb<R> {
     /// How the group stands, if this member believes to lead it. Asks nobody.
