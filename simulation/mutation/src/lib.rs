@@ -144,7 +144,7 @@ pub enum Mutation {
     MarkIdleVolumes,
     /// Any start counts as proof that the node's process before is gone, also that of a clone (I13).
     ForgetOriginal,
-    /// The only voter of kvdb never asks those again that were silent at its start (I13).
+    /// Of two groups of kvdb, neither gives way when they meet (I13).
     LeadOnAlone,
     /// A silent site counts as fenced once its grants are no longer renewed, before they have run out (I8).
     FenceWithoutLease,
