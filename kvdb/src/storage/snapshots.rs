@@ -80,6 +80,17 @@ impl SnapshotFiles {
         ))
     }
 
+    /// Makes the snapshot that [`Self::open`] has found durable. If its writer was killed before the sync, it is only in the page cache.
+    /// A torn rewrite does no harm, because the bytes are the same.
+    ///
+    /// # Errors
+    /// The disk's error.
+    pub(super) fn sync_newest<D: Disk>(&self, disk: &mut D) -> io::Result<()> {
+        let path = path(&self.folder, self.number);
+        let (bytes, file) = (read(disk, &path)?, disk.open(&path)?);
+        disk.write_now(file, 0, &bytes)
+    }
+
     /// Whether this one was overtaken while it waited for another try. It must not be written: the log may go on from the newer one.
     pub(super) fn has_newer_than(&self, snapshot: &StoredSnapshot) -> bool {
         self.written > snapshot.meta.last_log_id

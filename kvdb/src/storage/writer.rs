@@ -151,6 +151,10 @@ impl<R: Runtime> Writer<R> {
         let (snapshots, snapshot) =
             SnapshotFiles::open(disk, folder, purged).map_err(|error| store(&error))?;
         let recovered = recovered(&replay, snapshot)?;
+        // The log will be purged up to this snapshot, and the next one replaces the older file.
+        if recovered.snapshot.is_some() {
+            snapshots.sync_newest(disk).map_err(|error| store(&error))?;
+        }
         let writer = Writer {
             journal,
             snapshots,
@@ -446,4 +450,43 @@ fn recovered(replay: &Replay, snapshot: Option<StoredSnapshot>) -> Result<Recove
         entries,
         snapshot,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::group::SnapshotMeta;
+    use crate::runtime::{self, Tokio};
+    use isthmus_catalog::Catalog;
+    use isthmus_journal::Shape;
+    use isthmus_simulated_disk::SimulatedDisk;
+
+    #[test]
+    fn a_snapshot_that_is_found_after_a_kill_survives_a_power_loss() {
+        let open = |disk: &mut SimulatedDisk| Writer::<Tokio>::open(disk, "kvdb").unwrap();
+        let shape = Shape {
+            segment_bytes: 64 << 10,
+            segments: 4,
+        };
+        let mut found = 0;
+        for seed in 0..100 {
+            let mut disk = SimulatedDisk::new(seed);
+            crate::storage::format_with(&mut disk, "kvdb", shape, 1).unwrap();
+            let (mut writer, _) = open(&mut disk);
+            let snapshot = StoredSnapshot {
+                meta: SnapshotMeta::default(),
+                catalog: Catalog::default().encode().unwrap().into(),
+            };
+            let (done, _) = runtime::oneshot::<Tokio, _>();
+            writer.push(Work::Snapshot { snapshot, done });
+            writer.step(&mut disk);
+            disk.reopen();
+            if open(&mut disk).1.snapshot.is_some() {
+                found += 1;
+                disk.crash();
+                assert!(open(&mut disk).1.snapshot.is_some(), "seed {seed}");
+            }
+        }
+        assert!(found > 0, "no kill has left a whole snapshot");
+    }
 }
