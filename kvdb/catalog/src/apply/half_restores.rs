@@ -79,7 +79,16 @@ impl Catalog {
         let before = kept(restore.before).unwrap_or(to);
         self.fail_snapshots_of(id, "one of its volumes went back to a half-restored copy");
         self.aim_restore(&[id], (to, before), at_ms);
+        // Version 0.3 records an undoing as a success, and all nodes must apply the same.
+        let is_undone = to == restore.before && self.level >= Level::FOURTH;
         self.volumes.edit(id, |volume| {
+            // A far copy fetches its content again.
+            if is_undone && !volume.is_standby {
+                volume.restore_course = RestoreCourse::Back {
+                    why: "the volume went back to a replica that had only a part of it".to_owned(),
+                    frees_before: false,
+                };
+            }
             let marks = volume.half_restores.values_mut();
             (marks.filter(|it| it.restore.before == restore.before))
                 .for_each(|it| it.restore.before = before);

@@ -86,6 +86,25 @@ fn a_replica_that_left_during_a_restore_finishes_or_undoes_it_before_it_serves()
 }
 
 #[test]
+fn a_restore_that_an_accepted_loss_undoes_is_reported_as_failed() {
+    for (deleted, target, is_undone) in [("before", "old", false), ("old", "before", true)] {
+        let mut cluster = Cluster::restored_alone();
+        cluster.catalog.level = Level::FOURTH;
+        cluster.done(delete(deleted));
+        cluster.give_up_first_site();
+        let (job, _) = cluster.catalog.jobs.restore_of(DEMO).unwrap();
+        cluster.serve(2);
+        cluster.say(Word::Restored, target, DEMO);
+        let last = cluster.demo().last_restore.clone().unwrap();
+        let has_failed = matches!(cluster.outcome(job), Some(JobOutcome::Failed(_)));
+        assert_eq!((last.failure.is_some(), has_failed), (is_undone, is_undone));
+        assert!(!cluster.demo().is_closed_by_restore());
+        let (_, snapshot) = cluster.catalog.snapshots.named(target).unwrap();
+        assert!(snapshot.members.contains_key(&DEMO));
+    }
+}
+
+#[test]
 fn where_a_restore_cannot_be_resumed_safely_the_operator_is_asked() {
     type Doubt<'a> = &'a dyn Fn(&mut Cluster);
     let doubts: [Doubt<'_>; 2] = [
