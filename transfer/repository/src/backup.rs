@@ -29,7 +29,7 @@ use copier::Copier;
 use draft::Draft;
 use files::{Files, LISTS_NAME};
 use isthmus_transfer::{Image, VolumeError};
-use notes::{Note, Notes};
+use notes::Notes;
 use plan::{Base, Plan};
 use request::{BackupRequest, BackupVolume};
 use serde_json::json;
@@ -128,13 +128,13 @@ impl<I: Image> Run<'_, I> {
         }
         drop(backups);
         let is_compact = self.is_compact(&plans)?;
-        let earlier = self.notes.apply(&plans, &index, meter).await?;
+        let listed = repository.store.list(notes::FOLDER).await?;
+        let earlier = self.notes.apply(&listed, &plans, &index, meter).await?;
         for plan in plans.clone() {
             meter.planned(blocking(move || copier::unknown_bytes(&plan)).await?);
         }
-        // It explains the first packs, if this attempt never indexes them.
-        self.notes.write(Note::default()).await?;
-        let mut uploader = Uploader::new(self.lock, self.notes, earlier.unwrap_or_default(), meter);
+        self.notes.begin(&listed).await?;
+        let mut uploader = Uploader::new(self.lock, self.notes, earlier, meter);
         let copier = Copier {
             repository,
             index: &index,
@@ -160,9 +160,10 @@ impl<I: Image> Run<'_, I> {
             .await?;
         uploader.counts().copy_to(&mut draft.manifest.backup);
         let stored = self.commit(&index, root, draft).await?;
-        // The next prune needs the notes to tell an earlier attempt's strays from a missing backup's.
-        if earlier.is_none() || !index.has_strays() {
-            self.notes.remove().await;
+        // The next prune needs an earlier attempt's notes to tell its strays from a missing backup's.
+        let kept = if index.has_strays() { &listed[..] } else { &[] };
+        if let Err(error) = self.notes.remove(kept).await {
+            tracing::debug!(%error, "can't remove a backup's progress notes");
         }
         Ok(stored)
     }

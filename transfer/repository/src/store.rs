@@ -108,7 +108,7 @@ impl Store {
         }
     }
 
-    /// Deletes a lock, a mark or a probe. If the keys can't delete, it is emptied, which counts the same; if they can't do that, it stays.
+    /// Deletes a lock, a mark, a note or a probe. If the keys can't delete, it is emptied, which counts the same; if they can't do that, it stays.
     pub async fn discard(&self, path: &str) -> Result<(), Error> {
         match self.delete(path).await {
             Err(Error::Refused(_)) => match self.put(path, Bytes::new()).await {

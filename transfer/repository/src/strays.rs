@@ -5,6 +5,7 @@ use crate::backup::notes;
 use crate::error::Error;
 use crate::id::Id;
 use crate::index::{Index, Source};
+use crate::object::Object;
 use crate::receipts::SPARED_FOR_MS;
 use crate::repository::Repository;
 use std::collections::HashSet;
@@ -92,15 +93,22 @@ impl Repository {
             Source::Header(pack) => Some(*pack),
             Source::File(_) => None,
         }));
-        let mut notes = self.store.list(notes::FOLDER).await?;
-        notes.sort_unstable_by_key(|it| it.modified_ms);
+        let mut files = self.store.list(notes::FOLDER).await?;
+        files.sort_unstable_by_key(|it| it.modified_ms);
+        let (barriers, notes): (Vec<_>, Vec<_>) = files.into_iter().partition(notes::is_barrier);
         let swept_ms = notes.iter().find(|it| it.name == SWEEP);
         let swept_ms = swept_ms.map(|it| it.modified_ms);
+        let last_ms = |files: &[Object], until_ms: i64| {
+            let before = &files[..files.partition_point(|it| it.modified_ms <= until_ms)];
+            before.last().map(|it| it.modified_ms)
+        };
         strays.retain(|pack| {
-            let before = &notes[..notes.partition_point(|it| it.modified_ms <= pack.modified_ms)];
-            let pause_ms =
-                (before.last()).map(|it| pack.modified_ms.saturating_sub(it.modified_ms));
-            Some(pack.modified_ms) > swept_ms && pause_ms.is_none_or(|it| it > EXPLAINS_FOR_MS)
+            let barrier_ms = last_ms(&barriers, pack.modified_ms.saturating_sub(1));
+            let is_explained = last_ms(&notes, pack.modified_ms).is_some_and(|note_ms| {
+                Some(note_ms) >= barrier_ms
+                    && pack.modified_ms.saturating_sub(note_ms) <= EXPLAINS_FOR_MS
+            });
+            Some(pack.modified_ms) > swept_ms && !is_explained
         });
         Ok(Vec::from_iter(strays.iter().map(|it| it.id)))
     }

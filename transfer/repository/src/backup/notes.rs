@@ -5,11 +5,14 @@ use crate::error::Error;
 use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;
+use crate::object::Object;
 use crate::pack::Kind;
 use crate::repository::Repository;
 use crate::snapshot::Backup;
 use crate::task::blocking;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Holds files named `JOB-RANDOM`.
@@ -40,30 +43,36 @@ pub(super) struct Notes {
 }
 
 impl Notes {
+    /// Writes the note that explains an attempt's first packs, in case it never indexes them. `listed` is the folder's content.
+    pub async fn begin(&self, listed: &[Object]) -> Result<(), Error> {
+        if !listed.iter().all(is_barrier) {
+            self.put(Bytes::new()).await?;
+        }
+        self.write(Note::default()).await
+    }
+
     pub async fn write(&self, note: Note) -> Result<(), Error> {
         let repository = self.repository.clone();
         let file = blocking(move || Ok(repository.encode(&note))).await?;
-        self.repository
-            .store
-            .put(&format!("{FOLDER}/{}-{:.16}", self.job, Id::random()), file)
-            .await
+        self.put(file).await
     }
 
-    /// Fills in the chunks that earlier attempts have stored, and returns those attempts' counts, if there were any.
+    /// Fills in the chunks that earlier attempts have stored, and returns those attempts' counts.
     pub async fn apply(
         &self,
+        listed: &[Object],
         plans: &[Plan],
         index: &Arc<Index>,
         meter: &Meter,
-    ) -> Result<Option<Counts>, Error> {
-        let mut sum = None::<Counts>;
-        for path in self.paths().await? {
+    ) -> Result<Counts, Error> {
+        let mut sum = Counts::default();
+        for path in Vec::from_iter(self.own(listed).filter(|it| !is_barrier(it)).map(path)) {
             let note: Note = match self.repository.load(path, FILE_BYTES_MAX).await {
                 Ok(Some(note)) => note,
                 Ok(None) | Err(Error::Unreadable { .. }) => continue,
                 Err(error) => return Err(error),
             };
-            sum.get_or_insert_default().add(note.counts);
+            sum.add(note.counts);
             let (plans, index) = (plans.to_vec(), index.clone());
             let applied = blocking(move || {
                 for (volume, chunk_bytes, chunk, id) in note.chunks {
@@ -86,26 +95,42 @@ impl Notes {
         Ok(sum)
     }
 
-    /// Pruning removes the notes that this leaves.
-    pub async fn remove(&self) {
-        for path in self.paths().await.unwrap_or_default() {
-            if self.repository.store.delete(&path).await.is_err() {
-                return;
+    /// Removes the job's notes, except the `kept` ones. Pruning removes those that this leaves.
+    pub async fn remove(&self, kept: &[Object]) -> Result<(), Error> {
+        let store = &self.repository.store;
+        let kept = HashSet::<&String>::from_iter(kept.iter().map(|it| &it.name));
+        let (barriers, notes): (Vec<_>, Vec<_>) =
+            store.list(FOLDER).await?.into_iter().partition(is_barrier);
+        let removed = Vec::from_iter(self.own(&notes).filter(|it| !kept.contains(&it.name)));
+        for note in &removed {
+            store.discard(&path(note)).await?;
+        }
+        if removed.len() == notes.len() {
+            for barrier in self.own(&barriers) {
+                store.delete(&path(barrier)).await?;
             }
         }
+        Ok(())
     }
 
-    async fn paths(&self) -> Result<Vec<String>, Error> {
-        let (notes, job) = (
-            self.repository.store.list(FOLDER).await?,
-            self.job.to_string(),
-        );
-        Ok(notes
-            .iter()
-            .filter(|it| it.name.starts_with(&job))
-            .map(|it| format!("{FOLDER}/{}", it.name))
-            .collect())
+    async fn put(&self, file: Bytes) -> Result<(), Error> {
+        let path = format!("{FOLDER}/{}-{:.16}", self.job, Id::random());
+        self.repository.store.put(&path, file).await
     }
+
+    fn own<'a>(&self, files: &'a [Object]) -> impl Iterator<Item = &'a Object> {
+        let job = self.job.to_string();
+        files.iter().filter(move |it| it.name.starts_with(&job))
+    }
+}
+
+/// An empty file is a barrier: the notes before it explain no pack after it. Keys that can't delete also leave empty files.
+pub(crate) fn is_barrier(file: &Object) -> bool {
+    file.bytes == 0
+}
+
+fn path(file: &Object) -> String {
+    format!("{FOLDER}/{}", file.name)
 }
 
 impl Counts {

@@ -5,6 +5,8 @@ use crate::site::*;
 use isthmus_repository::*;
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
+use test_s3::Faults;
 
 #[tokio::test]
 async fn a_lost_or_damaged_index_is_rebuilt_from_the_packs() {
@@ -224,6 +226,62 @@ async fn a_prune_holds_the_packs_of_an_unknown_backup_until_they_expire_or_are_g
         assert_eq!(prune(&repository).await.unwrap().deleted_packs, 1);
         assert!(site.is_tidy());
     }
+}
+
+/// Prunes while the only backup has nothing but its data pack.
+async fn assert_held(site: &Site, repository: &Repository, backup: &Backup, disk: &Disk) {
+    let put_back = hide(metadata_files(site));
+    assert_eq!(prune(repository).await.unwrap().held_packs, 1);
+    put_back();
+    assert_restores(repository, backup, &disk.data).await;
+}
+
+#[tokio::test]
+async fn notes_that_could_not_be_deleted_do_not_give_up_a_backups_packs() {
+    let site = Site::bucket();
+    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+    site.set_faults(Faults {
+        no_deletions: true,
+        ..Faults::default()
+    });
+    let backup = back_up(&repository, &mut disk, 1, None).await;
+    site.set_faults(Faults::default());
+    assert_held(&site, &repository, &backup, &disk).await;
+}
+
+#[tokio::test]
+async fn the_notes_of_an_interrupted_job_do_not_give_up_the_next_backups_packs() {
+    let site = Site::bucket();
+    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+    // The store's clock may be too coarse to order the files.
+    let age_notes = || {
+        for path in site.files("isthmus/progress") {
+            let time = path.metadata().unwrap().modified().unwrap() - Duration::from_secs(10);
+            fs::File::open(path).unwrap().set_modified(time).unwrap();
+        }
+    };
+    let folder = site.files("keys")[0].with_file_name("../isthmus/progress");
+    fs::create_dir_all(&folder).unwrap();
+    fs::write(folder.join("other-job"), "note").unwrap();
+    age_notes();
+    let backup = back_up(&repository, &mut disk, 1, None).await;
+    age_notes();
+    assert_held(&site, &repository, &backup, &disk).await;
+}
+
+#[tokio::test]
+async fn an_unreadable_list_of_held_packs_gives_none_of_them_up() {
+    let site = Site::folder();
+    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+    let first = back_up(&repository, &mut disk, 1, None).await;
+    let paths = metadata_files(&site);
+    back_up(&repository, &mut Disk::full(MIB / 2, 1), 2, None).await;
+    let put_back = hide(paths);
+    assert!(check(&repository, 0).await.reindexed_packs > 0);
+    corrupt(&site.files("isthmus/strays")[0], 20);
+    assert_eq!(prune(&repository).await.unwrap().deleted_packs, 0);
+    put_back();
+    assert_restores(&repository, &first, &disk.data).await;
 }
 
 #[tokio::test]
