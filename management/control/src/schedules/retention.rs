@@ -46,16 +46,17 @@ pub fn surplus_for_all(
 /// A backup, as the keep rules see it.
 #[derive(Clone, Debug)]
 pub struct Candidate<V> {
-    /// The time of its data.
-    pub at_ms: u64,
-    /// Its volumes.
-    pub volumes: Vec<V>,
-    /// A damaged backup replaces no other (I22).
-    pub is_damaged: bool,
+    /// Its volumes, each with the time of its data.
+    pub volumes: Vec<(V, u64)>,
+    /// True for a damaged backup, or a duplicate (I22).
+    pub replaces_none: bool,
 }
 
-/// For each of the `backups`, which are oldest first, the volumes that a rule keeps in it. A volume that later backups lack so keeps its
-/// last ones.
+/// For each of the `backups`, in the order in which they were written, the volumes that a rule keeps in it. A volume that later backups
+/// lack so keeps its last ones.
+///
+/// A clock may go back, and a far copy may return to older data. So the rules apply both in this order and by the time of the data.
+/// A kept backup is also kept among any subset of the `backups`, so concurrent jobs can't each delete the one that the other relies on.
 #[must_use]
 pub fn kept_volumes<V: Ord + Copy>(
     keep: Keep,
@@ -64,11 +65,11 @@ pub fn kept_volumes<V: Ord + Copy>(
 ) -> Vec<BTreeSet<V>> {
     let mut series: BTreeMap<V, Vec<(SnapshotId, u64)>> = BTreeMap::new();
     for (backup, place) in backups.iter().zip(0..) {
-        for volume in &backup.volumes {
+        for (volume, at_ms) in &backup.volumes {
             series
                 .entry(*volume)
                 .or_default()
-                .push((SnapshotId(place), backup.at_ms));
+                .push((SnapshotId(place), *at_ms));
         }
     }
     // The volumes of a group share one series.
@@ -81,9 +82,11 @@ pub fn kept_volumes<V: Ord + Copy>(
         let sound = Vec::from_iter(
             all.iter()
                 .copied()
-                .filter(|it| !backups[it.0.0 as usize].is_damaged),
+                .filter(|it| !backups[it.0.0 as usize].replaces_none),
         );
-        for own in [all, sound] {
+        let mut by_time = [all.clone(), sound.clone()];
+        by_time.iter_mut().for_each(|it| it.sort_by_key(|it| it.1));
+        for own in [all, sound].into_iter().chain(by_time) {
             let unnamed = surplus(keep, calendar, &own);
             for (id, _) in own.iter().filter(|(id, _)| !unnamed.contains(id)) {
                 kept[id.0 as usize].extend(&volumes);

@@ -248,10 +248,9 @@ fn keep_rules_spare_the_last_backups_of_a_volume_that_later_ones_lack() {
         last: 2,
         ..Keep::default()
     };
-    let candidate = |(at_ms, volumes)| retention::Candidate {
-        at_ms,
-        volumes,
-        is_damaged: false,
+    let candidate = |(at_ms, volumes): (u64, Vec<_>)| retention::Candidate {
+        volumes: volumes.into_iter().map(|it| (it, at_ms)).collect(),
+        replaces_none: false,
     };
     let mut backups = Vec::from_iter(backups.into_iter().map(candidate));
     let surplus = |backups: &[_]| {
@@ -259,6 +258,6 @@ fn keep_rules_spare_the_last_backups_of_a_volume_that_later_ones_lack() {
         Vec::from_iter((0..kept.len()).filter(|it| kept[*it].is_empty()))
     };
     assert_eq!(surplus(&backups), [0, 3]);
-    backups[4].is_damaged = true;
+    backups[4].replaces_none = true;
     assert_eq!(surplus(&backups), [0], "a damaged backup replaces none");
 }

@@ -3,7 +3,7 @@
 use super::attempt::{Attempt, confirmed};
 use super::upkeep::{add_count, identity};
 use crate::repositories::writers::is_client_set;
-use isthmus_catalog::{Level, TaskResult};
+use isthmus_catalog::{Keep, Level, TaskResult};
 use isthmus_control::schedules::retention::{self, Candidate};
 use isthmus_control::schedules::{Calendar, subjects};
 use isthmus_engine::VolumeId;
@@ -75,11 +75,8 @@ pub async fn apply(
     let is_selected = |it: &Series<'_>| {
         it.cluster_id == catalog.cluster_id && selected.contains(&VolumeId(it.number))
     };
-    for (backup, kept) in backups.iter().zip(retention::kept_volumes(
-        schedule.plan.keep(),
-        &calendar,
-        &candidates(&backups),
-    )) {
+    let verdicts = kept_volumes(schedule.plan.keep(), &calendar, &backups);
+    for (backup, kept) in verdicts.into_iter().filter(|it| it.0.id != newest.id) {
         let may_narrow =
             catalog.level >= Level::FOURTH && !backup.is_damaged && narrowed.len() < NARROWED_MAX;
         if kept.is_empty() {
@@ -138,9 +135,28 @@ fn remove_replaced(backups: &mut Vec<Backup>) -> Vec<String> {
         .collect()
 }
 
-fn candidates(backups: &[Backup]) -> Vec<Candidate<Series<'_>>> {
+/// Each backup, with the volumes that the rules keep in it. A schedule's run may have several jobs, so the order is the same for all.
+fn kept_volumes<'a>(
+    keep: Keep,
+    calendar: &Calendar,
+    backups: &'a [Backup],
+) -> Vec<(&'a Backup, BTreeSet<Series<'a>>)> {
+    let mut backups = Vec::from_iter(backups);
+    // A backup that restic has rewritten has no sequence number.
+    backups.sort_by_key(|it| (it.sequence, it.time_ms, original_id(it), &it.id));
+    let kept = retention::kept_volumes(keep, calendar, &candidates(&backups));
+    backups.into_iter().zip(kept).collect()
+}
+
+/// Two jobs that narrow one backup at once leave two with the same original.
+fn original_id(backup: &Backup) -> &str {
+    backup.former_ids.first().unwrap_or(&backup.id)
+}
+
+fn candidates<'a>(backups: &[&'a Backup]) -> Vec<Candidate<Series<'a>>> {
     let (mut candidates, mut creations) = (Vec::new(), BTreeMap::new());
-    for backup in backups.iter().rev() {
+    let mut originals = BTreeSet::new();
+    for &backup in backups.iter().rev() {
         let volumes = backup.volumes.iter().map(|it| {
             let series = Series {
                 cluster_id: backup.snapshot.cluster_id,
@@ -156,17 +172,84 @@ fn candidates(backups: &[Backup]) -> Vec<Candidate<Series<'_>>> {
             if own_ms > 0 || *next_ms > backup.time_ms {
                 *next_ms = own_ms;
             }
-            Series {
+            let series = Series {
                 created_ms: *next_ms,
                 ..series
-            }
+            };
+            (series, backup.volume_time_ms(&it.name))
         });
         candidates.push(Candidate {
-            at_ms: backup.time_ms,
             volumes: volumes.collect(),
-            is_damaged: backup.is_damaged,
+            replaces_none: backup.is_damaged || !originals.insert(original_id(backup)),
         });
     }
     candidates.reverse();
     candidates
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use isthmus_catalog::Pace;
+    use isthmus_transfer::VolumeDescription;
+
+    /// A backup of the volume `db`.
+    fn backup(id: &str, sequence: u64, time_ms: u64) -> Backup {
+        let volume = VolumeDescription {
+            name: "db".to_owned(),
+            ..VolumeDescription::default()
+        };
+        Backup {
+            id: id.to_owned(),
+            sequence,
+            time_ms,
+            volumes: vec![volume.into()],
+            ..Backup::default()
+        }
+    }
+
+    fn deleted(last: u16, hourly: u16, backups: &[Backup]) -> Vec<&str> {
+        let keep = Keep {
+            last,
+            hourly,
+            ..Keep::default()
+        };
+        let calendar = Calendar::new(&Pace::Every { seconds: 1 }, "UTC").unwrap();
+        let verdicts = kept_volumes(keep, &calendar, backups).into_iter();
+        Vec::from_iter(verdicts.filter(|it| it.1.is_empty()).map(|it| &*it.0.id))
+    }
+
+    #[test]
+    fn jobs_that_list_backups_in_different_orders_delete_the_same() {
+        let mut backups = [backup("b", 1, 5), backup("a", 2, 5)];
+        for _ in 0..2 {
+            assert_eq!(deleted(1, 0, &backups), ["b"]);
+            backups.reverse();
+        }
+    }
+
+    #[test]
+    fn a_later_backup_of_older_data_does_not_replace_newer_data() {
+        let backups = [backup("a", 1, 9), backup("b", 2, 5), backup("c", 3, 6)];
+        assert_eq!(deleted(1, 0, &backups), ["b"]);
+    }
+
+    #[test]
+    fn a_volume_keeps_its_hourly_backups_beside_one_whose_data_stays_old() {
+        let backups = [("a", 1), ("b", 2), ("c", 3)].map(|(id, hour)| Backup {
+            later_times_ms: [("db".to_owned(), hour * 3_600_000)].into(),
+            ..backup(id, hour, 0)
+        });
+        assert_eq!(deleted(1, 2, &backups), ["a"]);
+    }
+
+    #[test]
+    fn a_backup_that_two_jobs_have_narrowed_counts_once() {
+        let [first, second] = ["d", "e"].map(|id| Backup {
+            former_ids: vec!["c".to_owned()],
+            ..backup(id, 3, 3)
+        });
+        let backups = [backup("a", 1, 1), backup("b", 2, 2), first, second];
+        assert_eq!(deleted(2, 0, &backups), ["a"]);
+    }
 }
