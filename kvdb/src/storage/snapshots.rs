@@ -88,7 +88,18 @@ impl SnapshotFiles {
     pub(super) fn sync_newest<D: Disk>(&self, disk: &mut D) -> io::Result<()> {
         let path = path(&self.folder, self.number);
         let (bytes, file) = (read(disk, &path)?, disk.open(&path)?);
-        disk.write_now(file, 0, &bytes)
+        match disk.write_now(file, 0, &bytes) {
+            // A full copy-on-write file system can only sync.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+                ) =>
+            {
+                disk.write_now(file, 0, &[])
+            }
+            written => written,
+        }
     }
 
     /// Whether this one was overtaken while it waited for another try. It must not be written: the log may go on from the newer one.

@@ -481,6 +481,7 @@ mod tests {
             writer.push(Work::Snapshot { snapshot, done });
             writer.step(&mut disk);
             disk.reopen();
+            disk.find_no_space("kvdb/snapshot", u32::from(seed % 2 == 0));
             if open(&mut disk).1.snapshot.is_some() {
                 found += 1;
                 disk.crash();
