@@ -133,8 +133,8 @@ impl<I: Image> Run<'_, I> {
         for plan in plans.clone() {
             meter.planned(blocking(move || copier::unknown_bytes(&plan)).await?);
         }
-        self.notes.begin(&listed).await?;
-        let mut uploader = Uploader::new(self.lock, self.notes, earlier, meter);
+        let tag = repository.note_start(&self.notes.job.to_string()).await?;
+        let mut uploader = Uploader::new(self.lock, self.notes, tag, earlier, meter);
         let copier = Copier {
             repository,
             index: &index,
@@ -161,7 +161,8 @@ impl<I: Image> Run<'_, I> {
         uploader.counts().copy_to(&mut draft.manifest.backup);
         let stored = self.commit(&index, root, draft).await?;
         // The next prune needs an earlier attempt's notes to tell its strays from a missing backup's.
-        let kept = if index.has_strays() { &listed[..] } else { &[] };
+        let has_strays = index.strays().next().is_some();
+        let kept = if has_strays { &listed[..] } else { &[] };
         if let Err(error) = self.notes.remove(kept).await {
             tracing::debug!(%error, "can't remove a backup's progress notes");
         }

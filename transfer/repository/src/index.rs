@@ -89,9 +89,11 @@ impl Index {
         self.packs.iter().map(|it| it.id).chain(headless)
     }
 
-    /// Whether the store has a pack that no index file names.
-    pub fn has_strays(&self) -> bool {
-        !self.headless.is_empty() || self.packs.iter().any(|it| !it.is_indexed)
+    /// The packs that no index file names.
+    pub fn strays(&self) -> impl Iterator<Item = Id> {
+        let unindexed = self.packs.iter().filter(|it| !it.is_indexed);
+        let headless = self.headless.iter().map(|it| it.id);
+        unindexed.map(|it| it.id).chain(headless)
     }
 
     pub fn place_count(&self) -> usize {

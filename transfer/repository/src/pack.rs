@@ -42,6 +42,10 @@ pub(crate) struct Pack {
     pub blobs: Vec<Blob>,
 }
 
+/// Names the attempt that wrote a pack. It is random, and begins the IV of the pack's header.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Tag(pub [u8; 4]);
+
 /// An encrypted data blob that is in no pack yet.
 pub(crate) struct Sealed {
     pub blob: Blob,
@@ -76,9 +80,9 @@ impl OpenPack {
     }
 
     /// Returns the pack and its file. Blocks.
-    pub fn close(self, key: &Key) -> (Pack, Vec<u8>) {
+    pub fn close(self, key: &Key, tag: Tag) -> (Pack, Vec<u8>) {
         let Self { mut data, blobs } = self;
-        data.extend(trailer(key, &blobs));
+        data.extend(trailer(key, tag, &blobs));
         (
             Pack {
                 id: Id::of(&data),
@@ -175,7 +179,7 @@ impl Pack {
 }
 
 /// What follows the blobs in a pack.
-pub(crate) fn trailer(key: &Key, blobs: &[Blob]) -> Vec<u8> {
+pub(crate) fn trailer(key: &Key, tag: Tag, blobs: &[Blob]) -> Vec<u8> {
     let mut header = Vec::new();
     for blob in blobs {
         let is_compressed = blob.uncompressed_length != 0;
@@ -186,7 +190,7 @@ pub(crate) fn trailer(key: &Key, blobs: &[Blob]) -> Vec<u8> {
         }
         header.extend(blob.id.0);
     }
-    let mut trailer = key.seal(&header);
+    let mut trailer = key.seal_tagged(tag.0, &header);
     trailer.extend((trailer.len() as u32).to_le_bytes());
     trailer
 }

@@ -18,7 +18,7 @@ use crate::probe::PROBES;
 use crate::receipts::{FORGOTTEN, FORGOTTEN_FOR_MS};
 use crate::repository::Repository;
 use crate::store::UNFINISHED;
-use crate::strays::sweep_path;
+use crate::strays::SWEEP;
 use futures_util::future::try_join_all;
 use repack::Repacker;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -67,7 +67,11 @@ impl Repository {
             self.can_delete().await?,
             "the store's keys may not delete. Prune with keys that may, here or with `restic prune`",
         )?;
-        self.with_reserve(|| self.try_prune(meter)).await
+        let report = self.with_reserve(|| self.try_prune(meter)).await?;
+        if let Err(error) = self.keep_reserve().await {
+            tracing::warn!(%error, "can't set space aside in a repository");
+        }
+        Ok(report)
     }
 
     async fn try_prune(&self, meter: &Meter) -> Result<PruneReport, Error> {
@@ -133,7 +137,6 @@ impl Run<'_> {
         );
         // These make room for the new index.
         self.delete_packs(&unindexed, &mut report).await?;
-        self.repository.note_sweep().await?;
         self.unindex(&unused).await?;
         self.delete_packs(&unused, &mut report).await?;
         self.repack(
@@ -152,12 +155,14 @@ impl Run<'_> {
             .needless_deletion_records(&index, &kept)
             .await?;
         let paths = records.into_iter().chain(needless_lists);
-        leftovers.extend(paths.chain([sweep_path()]).map(|it| (it, 0)));
+        leftovers.extend(paths.map(|it| (it, 0)));
         let now_ms = self.lock.confirm().await?;
         let abandoned = [notes::FOLDER, PROBES, UNFINISHED].map(|it| (it, LEFTOVER_AGE_MS));
         for (folder, age_ms) in abandoned.into_iter().chain([(FORGOTTEN, FORGOTTEN_FOR_MS)]) {
             let mut old = self.repository.store.list(folder).await?;
-            old.retain(|it| now_ms.saturating_sub(it.modified_ms) > age_ms);
+            old.retain(|it| {
+                it.name.starts_with(SWEEP) || now_ms.saturating_sub(it.modified_ms) > age_ms
+            });
             leftovers.extend(old.iter().map(|it| (format!("{folder}/{}", it.name), 0)));
         }
         self.delete(leftovers).await?;
@@ -287,7 +292,6 @@ impl Run<'_> {
                 writer.add(pack).await?;
             }
             writer.flush().await?;
-            repository.note_sweep().await?;
             self.unindex(&drained).await?;
             self.delete_packs(&drained, report).await?;
             drained.keys().for_each(|it| _ = kept.remove(it));
@@ -302,6 +306,8 @@ impl Run<'_> {
 
     /// Replaces the index files by ones without these packs. Small files are merged.
     async fn unindex(&self, doomed: &BTreeMap<Id, u64>) -> Result<(), Error> {
+        let ids = doomed.keys().copied().collect();
+        self.repository.note_unused(ids).await?;
         // An interrupted prune leaves packs in two files. Old restic versions may have split a pack over two.
         let key = |pack: &Pack| {
             (

@@ -87,7 +87,7 @@ impl Repository {
         for &tree in &orphans {
             self.record_deletion(tree).await?;
         }
-        self.give_up_strays().await?;
+        self.give_up_strays(&index).await?;
         Ok(absent.len() + orphans.len())
     }
 

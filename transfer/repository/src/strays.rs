@@ -1,23 +1,26 @@
 //! A pack that no index file names is a *stray*. An interrupted job leaves strays, and its progress notes explain them. Any other stray may
 //! belong to a backup whose other files a mirror has yet to copy. So prunes hold it for as long as they spare a missing backup (I22).
 
-use crate::backup::notes;
+use crate::backup::notes::{self, Note};
 use crate::error::Error;
 use crate::id::Id;
 use crate::index::{Index, Source};
-use crate::object::Object;
+use crate::pack::Tag;
 use crate::receipts::SPARED_FOR_MS;
 use crate::repository::Repository;
+use futures_util::future::try_join_all;
 use std::collections::HashSet;
 
 /// Holds lists of strays, so that they stay known once the index is rebuilt.
 const FOLDER: &str = "isthmus/strays";
 const LIST_PACKS_MAX: usize = 50_000;
 const LIST_BYTES_MAX: u64 = 8 << 20;
-/// A progress note that also explains all older strays.
-const SWEEP: &str = "sweep";
-/// A note explains the packs that follow within this time. Backups write one each minute.
-const EXPLAINS_FOR_MS: i64 = 10 * 60_000;
+/// Stands for the job in the names of a prune's notes.
+pub(crate) const SWEEP: &str = "sweep";
+/// Parts of notes' names. A tag follows the first, and the second marks a list of unused packs.
+const START: &str = "-start-";
+const UNUSED: &str = "-unused-";
+const READS_MAX: usize = 32;
 
 pub(crate) struct StrayList {
     id: Id,
@@ -58,8 +61,7 @@ impl Repository {
                 packs,
             });
         }
-        let mut new = self.unexplained_strays(index).await?;
-        new.retain(|it| !listed.contains(it));
+        let new = self.unexplained_strays(index, listed).await?;
         for packs in new.chunks(LIST_PACKS_MAX).map(<[Id]>::to_vec) {
             let file = self.encode(&packs);
             let list = StrayList {
@@ -74,46 +76,77 @@ impl Repository {
     }
 
     /// Lets the next prune delete the unused data of all strays.
-    pub(crate) async fn give_up_strays(&self) -> Result<(), Error> {
-        self.note_sweep().await?;
+    pub(crate) async fn give_up_strays(&self, index: &Index) -> Result<(), Error> {
+        self.note_unused(index.strays().collect()).await?;
         for id in self.store.list_ids(FOLDER).await? {
             self.store.delete(&format!("{FOLDER}/{id}")).await?;
         }
         Ok(())
     }
 
-    /// Records that the strays which are not listed by now are unused.
-    pub(crate) async fn note_sweep(&self) -> Result<(), Error> {
-        self.store.put(&sweep_path(), SWEEP.into()).await
+    /// Writes the note that explains an attempt's packs, in case it never indexes them. Returns their tag.
+    pub(crate) async fn note_start(&self, job: &str) -> Result<Tag, Error> {
+        let tag = isthmus_runtime::random();
+        let path = format!(
+            "{}/{job}{START}{:08x}",
+            notes::FOLDER,
+            u32::from_be_bytes(tag)
+        );
+        self.store.put(&path, self.encode(&Note::default())).await?;
+        Ok(Tag(tag))
     }
 
-    async fn unexplained_strays(&self, index: &Index) -> Result<Vec<Id>, Error> {
-        let mut strays = index.headless.clone();
-        strays.extend(index.sources.iter().filter_map(|it| match it {
-            Source::Header(pack) => Some(*pack),
-            Source::File(_) => None,
-        }));
-        let mut files = self.store.list(notes::FOLDER).await?;
-        files.sort_unstable_by_key(|it| it.modified_ms);
-        let (barriers, notes): (Vec<_>, Vec<_>) = files.into_iter().partition(notes::is_barrier);
-        let swept_ms = notes.iter().find(|it| it.name == SWEEP);
-        let swept_ms = swept_ms.map(|it| it.modified_ms);
-        let last_ms = |files: &[Object], until_ms: i64| {
-            let before = &files[..files.partition_point(|it| it.modified_ms <= until_ms)];
-            before.last().map(|it| it.modified_ms)
-        };
-        strays.retain(|pack| {
-            let barrier_ms = last_ms(&barriers, pack.modified_ms.saturating_sub(1));
-            let is_explained = last_ms(&notes, pack.modified_ms).is_some_and(|note_ms| {
-                Some(note_ms) >= barrier_ms
-                    && pack.modified_ms.saturating_sub(note_ms) <= EXPLAINS_FOR_MS
-            });
-            Some(pack.modified_ms) > swept_ms && !is_explained
+    /// Explains these packs until a prune has finished.
+    pub(crate) async fn note_unused(&self, packs: Vec<Id>) -> Result<(), Error> {
+        for packs in packs.chunks(LIST_PACKS_MAX) {
+            let file = self.encode(&packs);
+            let path = format!("{}/{SWEEP}{UNUSED}{:.16}", notes::FOLDER, Id::of(&file));
+            self.store.put(&path, file).await?;
+        }
+        Ok(())
+    }
+
+    /// The strays that are not `known`, and that no note names by id or by tag. Files' times prove nothing, because a mirror changes them.
+    async fn unexplained_strays(
+        &self,
+        index: &Index,
+        mut known: HashSet<Id>,
+    ) -> Result<Vec<Id>, Error> {
+        let (mut tags, mut files) = (HashSet::new(), self.store.list(notes::FOLDER).await?);
+        files.retain(|it| it.bytes > 0);
+        for note in files {
+            if let Some((_, tag)) = note.name.split_once(START) {
+                tags.extend(u32::from_str_radix(tag, 16).map(|it| Tag(it.to_be_bytes())));
+            } else if note.name.contains(UNUSED) {
+                match self
+                    .load::<Vec<Id>>(notes::path(&note), LIST_BYTES_MAX)
+                    .await
+                {
+                    Err(Error::Unreadable { .. }) => {}
+                    packs => known.extend(packs?.into_iter().flatten()),
+                }
+            }
+        }
+        let mut sources = index.sources.clone();
+        sources.retain(|it| {
+            !tags.is_empty() && matches!(it, Source::Header(it) if !known.contains(&it.id))
         });
-        Ok(Vec::from_iter(strays.iter().map(|it| it.id)))
+        for batch in sources.chunks(READS_MAX) {
+            let reads = Vec::from_iter(batch.iter().map(|it| self.read_tag(index, *it)));
+            let found = try_join_all(reads).await?.into_iter().flatten();
+            known.extend(found.filter(|it| tags.contains(&it.1)).map(|it| it.0));
+        }
+        Ok(index.strays().filter(|it| !known.contains(it)).collect())
     }
-}
 
-pub(crate) fn sweep_path() -> String {
-    format!("{}/{SWEEP}", notes::FOLDER)
+    /// A stray's id and tag. None if it can't be read.
+    async fn read_tag(&self, index: &Index, stray: Source) -> Result<Option<(Id, Tag)>, Error> {
+        let Some(pack) = index.packs_in(self, stray).await?.pop() else {
+            return Ok(None);
+        };
+        let start = pack.blobs.last().map_or(0, |it| it.range().end);
+        let range = start..start + size_of::<Tag>() as u64;
+        let bytes = index.reader.read(pack.id, range).await?;
+        Ok(bytes.first_chunk().map(|it| (pack.id, Tag(*it))))
+    }
 }

@@ -54,7 +54,17 @@ impl Key {
 
     /// Encrypts a message under a random IV.
     pub fn seal(&self, plain: &[u8]) -> Vec<u8> {
-        let iv = random();
+        self.seal_with(random(), plain)
+    }
+
+    /// The same, but the IV begins with `tag`. Its other 96 bits are random.
+    pub fn seal_tagged(&self, tag: [u8; 4], plain: &[u8]) -> Vec<u8> {
+        let mut iv: [u8; IV_BYTES] = random();
+        iv[..tag.len()].copy_from_slice(&tag);
+        self.seal_with(iv, plain)
+    }
+
+    fn seal_with(&self, iv: [u8; IV_BYTES], plain: &[u8]) -> Vec<u8> {
         let mut sealed = Vec::with_capacity(plain.len() + OVERHEAD_BYTES);
         sealed.extend_from_slice(&iv);
         sealed.extend_from_slice(plain);

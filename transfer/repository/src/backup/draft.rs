@@ -47,10 +47,11 @@ impl Draft {
             copier.repository.clone(),
             rfc_3339(self.manifest.backup.time_ms)?,
         );
+        let tag = uploader.tag;
         let written = blocking(move || {
             let mut pack = TreePack::new(repository)?;
             root.insert(OWN_FOLDER.into(), Entry::Folder(pack.add(&own, &time)?));
-            Ok((pack.add(&root, &time)?, pack.finish()?))
+            Ok((pack.add(&root, &time)?, pack.finish(tag)?))
         });
         let (root, (pack, file)) = written.await?;
         uploader.add_trees(pack, file).await?;

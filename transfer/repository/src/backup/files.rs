@@ -89,6 +89,7 @@ pub(super) async fn store(
         copier.meter.tick();
         uploader.checkpoint_if_due().await?;
     }
+    let tag = uploader.tag;
     let finished = blocking(move || {
         builder.close_folders(0)?;
         require(
@@ -100,7 +101,7 @@ pub(super) async fn store(
             builder.append(&builder.files.lists.clone())?,
         );
         builder.files.lists_file = Some(Entry::File { bytes, content });
-        Ok((builder.files, builder.trees.finish()?))
+        Ok((builder.files, builder.trees.finish(tag)?))
     });
     let (files, (pack, file)) = finished.await?;
     // In a pack with volume data, the files would keep that data from being pruned.

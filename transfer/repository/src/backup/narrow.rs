@@ -10,6 +10,7 @@ use crate::id::Id;
 use crate::index::Index;
 use crate::lock::Lock;
 use crate::meter::Meter;
+use crate::pack::Tag;
 use crate::repository::Repository;
 use crate::snapshot::{OWN_FOLDER, Stored, image_name};
 use crate::tree;
@@ -87,7 +88,8 @@ async fn replace(
         repository: repository.clone(),
         job: Id::random(),
     };
-    let mut uploader = Uploader::new(lock, &notes, Counts::default(), meter);
+    let tag = Tag(isthmus_runtime::random());
+    let mut uploader = Uploader::new(lock, &notes, tag, Counts::default(), meter);
     let draft = Draft {
         manifest,
         root,

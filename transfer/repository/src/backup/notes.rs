@@ -10,25 +10,24 @@ use crate::pack::Kind;
 use crate::repository::Repository;
 use crate::snapshot::Backup;
 use crate::task::blocking;
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Holds files named `JOB-RANDOM`.
+/// Holds files named `JOB-RANDOM`. Keys that can't delete leave empty ones.
 pub(crate) const FOLDER: &str = "isthmus/progress";
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The work since the previous note. Its blobs need not be stored yet: the next attempt looks each one up.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Note {
+pub(crate) struct Note {
     /// The volume's position in the request, the chunk's size and number, and its id.
     pub chunks: Vec<(usize, u64, u64, Id)>,
     pub counts: Counts,
 }
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-pub(super) struct Counts {
+pub(crate) struct Counts {
     pub read_bytes: u64,
     pub stored_bytes: u64,
     pub metadata_bytes: u64,
@@ -43,18 +42,11 @@ pub(super) struct Notes {
 }
 
 impl Notes {
-    /// Writes the note that explains an attempt's first packs, in case it never indexes them. `listed` is the folder's content.
-    pub async fn begin(&self, listed: &[Object]) -> Result<(), Error> {
-        if !listed.iter().all(is_barrier) {
-            self.put(Bytes::new()).await?;
-        }
-        self.write(Note::default()).await
-    }
-
     pub async fn write(&self, note: Note) -> Result<(), Error> {
         let repository = self.repository.clone();
         let file = blocking(move || Ok(repository.encode(&note))).await?;
-        self.put(file).await
+        let path = format!("{FOLDER}/{}-{:.16}", self.job, Id::random());
+        self.repository.store.put(&path, file).await
     }
 
     /// Fills in the chunks that earlier attempts have stored, and returns those attempts' counts.
@@ -66,7 +58,7 @@ impl Notes {
         meter: &Meter,
     ) -> Result<Counts, Error> {
         let mut sum = Counts::default();
-        for path in Vec::from_iter(self.own(listed).filter(|it| !is_barrier(it)).map(path)) {
+        for path in Vec::from_iter(self.own(listed).map(path)) {
             let note: Note = match self.repository.load(path, FILE_BYTES_MAX).await {
                 Ok(Some(note)) => note,
                 Ok(None) | Err(Error::Unreadable { .. }) => continue,
@@ -99,37 +91,22 @@ impl Notes {
     pub async fn remove(&self, kept: &[Object]) -> Result<(), Error> {
         let store = &self.repository.store;
         let kept = HashSet::<&String>::from_iter(kept.iter().map(|it| &it.name));
-        let (barriers, notes): (Vec<_>, Vec<_>) =
-            store.list(FOLDER).await?.into_iter().partition(is_barrier);
-        let removed = Vec::from_iter(self.own(&notes).filter(|it| !kept.contains(&it.name)));
-        for note in &removed {
+        let listed = store.list(FOLDER).await?;
+        for note in Vec::from_iter(self.own(&listed).filter(|it| !kept.contains(&it.name))) {
             store.discard(&path(note)).await?;
-        }
-        if removed.len() == notes.len() {
-            for barrier in self.own(&barriers) {
-                store.delete(&path(barrier)).await?;
-            }
         }
         Ok(())
     }
 
-    async fn put(&self, file: Bytes) -> Result<(), Error> {
-        let path = format!("{FOLDER}/{}-{:.16}", self.job, Id::random());
-        self.repository.store.put(&path, file).await
-    }
-
     fn own<'a>(&self, files: &'a [Object]) -> impl Iterator<Item = &'a Object> {
         let job = self.job.to_string();
-        files.iter().filter(move |it| it.name.starts_with(&job))
+        files
+            .iter()
+            .filter(move |it| it.bytes > 0 && it.name.starts_with(&job))
     }
 }
 
-/// An empty file is a barrier: the notes before it explain no pack after it. Keys that can't delete also leave empty files.
-pub(crate) fn is_barrier(file: &Object) -> bool {
-    file.bytes == 0
-}
-
-fn path(file: &Object) -> String {
+pub(crate) fn path(file: &Object) -> String {
     format!("{FOLDER}/{}", file.name)
 }
 

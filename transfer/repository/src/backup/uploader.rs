@@ -6,7 +6,7 @@ use crate::id::Id;
 use crate::index;
 use crate::lock::Lock;
 use crate::meter::Meter;
-use crate::pack::{self, OpenPack, Pack, Sealed};
+use crate::pack::{self, OpenPack, Pack, Sealed, Tag};
 use crate::repository::Repository;
 use crate::task::{blocking, joined};
 use futures_util::stream::FuturesUnordered;
@@ -29,6 +29,7 @@ pub(super) struct Uploader<'a> {
     lock: &'a Lock,
     notes: &'a Notes,
     meter: &'a Meter,
+    pub tag: Tag,
     open: OpenPack,
     uploads: FuturesUnordered<Task<Result<Pack, Error>>>,
     /// Uploaded, but in no index file yet.
@@ -42,12 +43,19 @@ pub(super) struct Uploader<'a> {
 }
 
 impl<'a> Uploader<'a> {
-    pub fn new(lock: &'a Lock, notes: &'a Notes, noted: Counts, meter: &'a Meter) -> Self {
+    pub fn new(
+        lock: &'a Lock,
+        notes: &'a Notes,
+        tag: Tag,
+        noted: Counts,
+        meter: &'a Meter,
+    ) -> Self {
         Self {
             repository: &notes.repository,
             lock,
             notes,
             meter,
+            tag,
             open: OpenPack::default(),
             uploads: FuturesUnordered::new(),
             unindexed: Vec::new(),
@@ -146,10 +154,10 @@ impl<'a> Uploader<'a> {
             return Ok(());
         }
         self.wait_for_uploads(UPLOADS_MAX - 1).await?;
-        let open = take(&mut self.open);
+        let (open, tag) = (take(&mut self.open), self.tag);
         let (key, store) = (self.repository.key.clone(), self.repository.store.clone());
         self.uploads.push(spawn(async move {
-            let (pack, data) = blocking(move || Ok(open.close(&key))).await?;
+            let (pack, data) = blocking(move || Ok(open.close(&key, tag))).await?;
             store.put(&pack::path(pack.id), data.into()).await?;
             Ok(pack)
         }));

@@ -5,8 +5,9 @@ use crate::error::Error;
 use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;
-use crate::pack::{self, Blob, Kind, OpenPack, Pack, Sealed};
+use crate::pack::{self, Blob, Kind, OpenPack, Pack, Sealed, Tag};
 use crate::repository::Repository;
+use crate::strays::SWEEP;
 use crate::task::blocking;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -15,6 +16,8 @@ use std::sync::Arc;
 pub(super) struct Repacker<'a> {
     repository: &'a Repository,
     meter: &'a Meter,
+    /// None before the first upload.
+    tag: Option<Tag>,
     /// restic keeps data and trees apart.
     open: [OpenPack; 2],
     /// Uploaded, but in no index file yet.
@@ -26,6 +29,7 @@ impl<'a> Repacker<'a> {
         Self {
             repository,
             meter,
+            tag: None,
             open: Default::default(),
             written: Vec::new(),
         }
@@ -76,7 +80,11 @@ impl<'a> Repacker<'a> {
             self.repository.key.clone(),
         );
         if !open.is_empty() {
-            let (pack, file) = blocking(move || Ok(open.close(&key))).await?;
+            let tag = match self.tag {
+                Some(tag) => tag,
+                None => *self.tag.insert(self.repository.note_start(SWEEP).await?),
+            };
+            let (pack, file) = blocking(move || Ok(open.close(&key, tag))).await?;
             self.repository
                 .store
                 .put(&pack::path(pack.id), file.into())

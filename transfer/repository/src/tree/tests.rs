@@ -42,7 +42,7 @@ async fn a_large_tree_is_written_in_parts_and_read_in_pieces() {
     let mut trees = TreePack::new(repository.clone()).unwrap();
     let entries = [("v.img".into(), Entry::File { bytes: 0, content })].into();
     let id = trees.add(&entries, "2024-01-01T00:00:00Z").unwrap();
-    let (pack, file) = trees.finish().unwrap();
+    let (pack, file) = trees.finish(pack::Tag([0; 4])).unwrap();
     assert_eq!(pack.bytes() > 8 << 20, is_long);
     let path = pack::path(pack.id);
     repository

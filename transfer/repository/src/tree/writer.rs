@@ -105,8 +105,8 @@ impl TreePack {
         }
     }
 
-    pub fn finish(mut self) -> Result<(Pack, File), Error> {
-        self.append(&pack::trailer(&self.repository.key, &self.blobs))
+    pub fn finish(mut self, tag: pack::Tag) -> Result<(Pack, File), Error> {
+        self.append(&pack::trailer(&self.repository.key, tag, &self.blobs))
             .map_err(Error::cache)?;
         Ok((
             Pack {

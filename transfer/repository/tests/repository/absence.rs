@@ -5,7 +5,8 @@ use crate::site::*;
 use isthmus_repository::*;
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::SystemTime;
 use test_s3::Faults;
 
 #[tokio::test]
@@ -250,23 +251,43 @@ async fn notes_that_could_not_be_deleted_do_not_give_up_a_backups_packs() {
 }
 
 #[tokio::test]
-async fn the_notes_of_an_interrupted_job_do_not_give_up_the_next_backups_packs() {
-    let site = Site::bucket();
-    let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
-    // The store's clock may be too coarse to order the files.
-    let age_notes = || {
-        for path in site.files("isthmus/progress") {
-            let time = path.metadata().unwrap().modified().unwrap() - Duration::from_secs(10);
-            fs::File::open(path).unwrap().set_modified(time).unwrap();
+async fn other_jobs_notes_do_not_give_up_a_backups_packs_in_a_mirror() {
+    for is_interrupted in [true, false] {
+        let site = Site::folder();
+        let (repository, mut disk) = (site.create().await, Disk::full(MIB, 1));
+        if is_interrupted {
+            let mut failing = disk.clone();
+            let error = || isthmus_transfer::VolumeError::Failed("a bad block".into());
+            failing.hook = Some(Arc::new(move |_| Err(error())));
+            try_back_up(&repository, &failing, 1, None)
+                .await
+                .unwrap_err();
+            assert!(!site.files("isthmus/progress").is_empty());
+        } else {
+            repository.forget_missing(&Meter::default()).await.unwrap();
         }
-    };
-    let folder = site.files("keys")[0].with_file_name("../isthmus/progress");
-    fs::create_dir_all(&folder).unwrap();
-    fs::write(folder.join("other-job"), "note").unwrap();
-    age_notes();
-    let backup = back_up(&repository, &mut disk, 1, None).await;
-    age_notes();
-    assert_held(&site, &repository, &backup, &disk).await;
+        let backup = back_up(&repository, &mut disk, 2, None).await;
+        let copied_at = SystemTime::now();
+        for path in site.files("") {
+            fs::File::open(path)
+                .unwrap()
+                .set_modified(copied_at)
+                .unwrap();
+        }
+        assert_held(&site, &repository, &backup, &disk).await;
+    }
+}
+
+#[tokio::test]
+async fn a_prune_puts_the_reserve_back() {
+    let site = Site::folder();
+    let repository = site.create().await;
+    back_up(&repository, &mut Disk::full(MIB, 1), 1, None).await;
+    let mut files = site.files("isthmus").into_iter();
+    let reserve = files.find(|it| it.ends_with("reserve")).unwrap();
+    fs::remove_file(&reserve).unwrap();
+    prune(&repository).await.unwrap();
+    assert!(reserve.exists());
 }
 
 #[tokio::test]

@@ -142,7 +142,7 @@ fn kept_volumes<'a>(
     backups: &'a [Backup],
 ) -> Vec<(&'a Backup, BTreeSet<Series<'a>>)> {
     let mut backups = Vec::from_iter(backups);
-    // A backup that restic has rewritten has no sequence number.
+    // A backup that restic has rewritten may have lost its sequence number.
     backups.sort_by_key(|it| (it.sequence, it.time_ms, original_id(it), &it.id));
     let kept = retention::kept_volumes(keep, calendar, &candidates(&backups));
     backups.into_iter().zip(kept).collect()

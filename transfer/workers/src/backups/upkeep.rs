@@ -189,7 +189,7 @@ pub async fn forget(
     let (repository, ids) = (&attempt.repository, [backup.to_owned()]);
     if backup == RepositoryTask::MISSING_BACKUPS {
         let summary = format!(
-            "missing backups whose data the next prune deletes: {}",
+            "missing backups whose data the next prune deletes: {}; it also deletes any packs of unknown backups",
             repository.forget_missing(&attempt.meter).await?
         );
         return result(attempt, summary).await;
