@@ -133,7 +133,8 @@ impl<I: Image> Run<'_, I> {
         for plan in plans.clone() {
             meter.planned(blocking(move || copier::unknown_bytes(&plan)).await?);
         }
-        let tag = repository.note_start(&self.notes.job.to_string()).await?;
+        let job = self.notes.job.to_string();
+        let tag = repository.note_start(&job).await?;
         let mut uploader = Uploader::new(self.lock, self.notes, tag, earlier, meter);
         let copier = Copier {
             repository,
@@ -159,6 +160,8 @@ impl<I: Image> Run<'_, I> {
             .write_trees(&copier, &mut uploader, request.files.clone())
             .await?;
         uploader.counts().copy_to(&mut draft.manifest.backup);
+        // Before the commit, so that no interruption leaves a note that explains a finished backup's packs.
+        repository.note_end(&job, tag).await?;
         let stored = self.commit(&index, root, draft).await?;
         // The next prune needs an earlier attempt's notes to tell its strays from a missing backup's.
         let has_strays = index.strays().next().is_some();

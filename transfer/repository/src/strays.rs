@@ -40,6 +40,14 @@ impl StrayList {
     }
 }
 
+fn start_path(job: &str, Tag(tag): Tag) -> String {
+    format!(
+        "{}/{job}{START}{:08x}",
+        notes::FOLDER,
+        u32::from_be_bytes(tag)
+    )
+}
+
 impl Repository {
     /// Adds the strays that are neither explained nor listed yet, and returns all lists.
     pub(crate) async fn list_strays(&self, index: &Index) -> Result<Vec<StrayList>, Error> {
@@ -86,14 +94,17 @@ impl Repository {
 
     /// Writes the note that explains an attempt's packs, in case it never indexes them. Returns their tag.
     pub(crate) async fn note_start(&self, job: &str) -> Result<Tag, Error> {
-        let tag = isthmus_runtime::random();
-        let path = format!(
-            "{}/{job}{START}{:08x}",
-            notes::FOLDER,
-            u32::from_be_bytes(tag)
+        let (tag, file) = (
+            Tag(isthmus_runtime::random()),
+            self.encode(&Note::default()),
         );
-        self.store.put(&path, self.encode(&Note::default())).await?;
-        Ok(Tag(tag))
+        self.store.put(&start_path(job, tag), file).await?;
+        Ok(tag)
+    }
+
+    /// Removes that note, once all of the attempt's packs are indexed.
+    pub(crate) async fn note_end(&self, job: &str, tag: Tag) -> Result<(), Error> {
+        self.store.discard(&start_path(job, tag)).await
     }
 
     /// Explains these packs until a prune has finished.

@@ -251,6 +251,24 @@ async fn notes_that_could_not_be_deleted_do_not_give_up_a_backups_packs() {
 }
 
 #[tokio::test]
+async fn a_backup_that_is_interrupted_after_its_commit_leaves_no_note_that_explains_its_packs() {
+    for writes in 0..40 {
+        let site = Site::bucket();
+        let repository = site.create().await;
+        site.set_faults(Faults {
+            expire_after_writes: Some(writes),
+            ..Faults::default()
+        });
+        let _ = try_back_up(&repository, &Disk::full(4096, 1), 1, None).await;
+        if !site.files("snapshots").is_empty() {
+            let notes = format!("{:?}", site.files("isthmus/progress"));
+            return assert!(!notes.contains("-start-"), "{notes}");
+        }
+    }
+    panic!("no backup was committed");
+}
+
+#[tokio::test]
 async fn other_jobs_notes_do_not_give_up_a_backups_packs_in_a_mirror() {
     for is_interrupted in [true, false] {
         let site = Site::folder();
