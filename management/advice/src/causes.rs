@@ -144,6 +144,9 @@ pub fn of_replica(facts: &Facts, node: NodeId, volume: VolumeId) -> Option<(Stri
 
 /// A clone's replica can do nothing until its node has the original's snapshot.
 fn origin_cure(facts: &Facts, clone: VolumeId) -> String {
+    if let Some(remedy) = super::last_copy::delete_clone(facts, clone) {
+        return remedy.command;
+    }
     let origin = facts.catalog.volumes.get(&clone).and_then(|it| it.origin);
     let cure = match origin.and_then(|it| facts.catalog.volumes.get(&it.volume)) {
         Some(original) => format!(

@@ -119,6 +119,29 @@ pub fn delete_snapshot(facts: &Facts, volume: VolumeId) -> Option<Remedy> {
     })
 }
 
+/// The way forward if each replica of a clone is incomplete, or lacks its snapshot beside an origin that is in sync. No resync helps then.
+pub fn delete_clone(facts: &Facts, volume: VolumeId) -> Option<Remedy> {
+    let (catalog, record) = (&facts.whole_catalog, facts.catalog.volumes.get(&volume)?);
+    let origin = record.origin?.volume;
+    let in_sync = &catalog.volumes.get(&origin)?.in_sync;
+    let lacks_origin = |node, id| Some(facts.runtime(node, id)?.images?.origin_missing);
+    let is_lost = record.replicas.iter().all(|&node| {
+        let is_incomplete = facts.runtime(node, volume).is_some_and(|it| !it.whole);
+        let lacks_for_good = lacks_origin(node, volume) == Some(true)
+            && lacks_origin(node, origin) != Some(true)
+            && facts.can_serve(node, origin)
+            && in_sync.iter().any(|it| it.node == node);
+        lacks_for_good || (is_incomplete && !is_member(facts, node, volume))
+    });
+    (is_lost && !catalog.is_unproven(origin)).then(|| Remedy {
+        command: format!(
+            "if its snapshot stays missing, restore a backup of the clone under a new name, and run: domain-ctl delete volume {}",
+            record.name
+        ),
+        consequence: "removes a clone that no replica can serve".to_owned(),
+    })
+}
+
 /// Where a replica's bad blocks are.
 pub fn bad_ranges(replica: &Replica) -> Option<String> {
     let ranges = &replica.disk.bad_ranges;

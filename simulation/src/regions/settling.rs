@@ -9,9 +9,10 @@ use super::checkers::{Rule, Sight};
 use super::operator::backups::SCHEDULE;
 use super::operator::{Operator, insist, until};
 use super::world::{ENDS, Handle, World};
+use isthmus_advice::last_copy;
 use isthmus_catalog::{
     Catalog, Command, DomainState, JobCommand, JobId, JobKind, JobOutcome, JobRecord,
-    ScheduleCommand,
+    ScheduleCommand, VolumeCommand,
 };
 use isthmus_engine::VolumeId;
 use isthmus_runtime::sleep;
@@ -39,6 +40,8 @@ pub async fn run(world: &Handle) {
     };
     let is_healed = heals().await
         || (tokio::join!(east.flatten_again(), west.flatten_again()) != (false, false)
+            && heals().await)
+        || (tokio::join!(east.delete_lost_clones(), west.delete_lost_clones()) != (false, false)
             && heals().await);
     let unhealed = |it: &mut World| {
         (0..2).find_map(|end| it.describe_unhealed(end, |id| it.has_lost_blocks(end, id)))
@@ -153,6 +156,23 @@ impl Operator {
             insist(|| self.commit(Command::Job(JobCommand::Flatten { volume }))).await;
         }
         !cancelled.is_empty()
+    }
+
+    /// A forced generation may give up a clone's snapshot. Returns whether `status` has advised deleting such a clone.
+    async fn delete_lost_clones(&self) -> bool {
+        let end = self.end;
+        let lost = self.world.with(move |it| {
+            let facts = it.ends[end].cluster.facts(*it.able_nodes(end).first()?);
+            let clones = facts.catalog.volumes.clones();
+            let lost = clones.filter(|id| last_copy::delete_clone(&facts, *id).is_some());
+            (facts.catalog.lineage.number() > 0).then(|| Vec::from_iter(lost))
+        });
+        let lost = lost.await.unwrap_or_default();
+        for &volume in &lost {
+            let delete = || VolumeCommand::Delete { volume, idle: None };
+            insist(|| self.commit(Command::Volume(delete()))).await;
+        }
+        !lost.is_empty()
     }
 
     /// Returns whether the workers' jobs have ended.

@@ -290,3 +290,36 @@ async fn a_flatten_job_does_not_hide_that_a_replica_waits_for_its_origin() {
     let status = get(&memory, "/v1/status").await.1.to_string();
     assert!(status.contains("origin volume has resynced"), "{status}");
 }
+
+#[tokio::test]
+async fn a_clone_is_given_up_only_if_no_resync_can_bring_its_snapshot() {
+    let (memory, clone) = (evacuating::with_deleted_origin().await, VolumeId(11));
+    let origin = memory.catalog.lock().volumes[&clone].origin.unwrap().volume;
+    let report = |node, lacks_snapshot: bool, origin_role| {
+        let (mut said, mut replica, mut original) = (runtime(node), idle(clone), idle(origin));
+        if lacks_snapshot {
+            replica.role = VolumeRole::Unable;
+            replica.images.get_or_insert_default().origin_missing = true;
+            replica.disk.fault = Some(isthmus_api::ReplicaFault {
+                kind: isthmus_api::FaultKind::Origin,
+                reason: String::new(),
+                since_ms: 0,
+            });
+        }
+        original.role = origin_role;
+        said.volumes = vec![original, replica];
+        memory.observations.lock().insert(NodeId(node), heard(said));
+    };
+    report(1, true, VolumeRole::Idle);
+    for (lacks_snapshot, origin_role, is_lost) in [
+        (true, VolumeRole::Idle, true),
+        (false, VolumeRole::Idle, false),
+        (true, VolumeRole::Unable, false),
+    ] {
+        report(2, lacks_snapshot, origin_role);
+        for path in ["/v1/status", "/v1/volumes/child/explain"] {
+            let text = get(&memory, path).await.1.to_string();
+            assert_eq!(text.contains("delete volume child"), is_lost, "{text}");
+        }
+    }
+}

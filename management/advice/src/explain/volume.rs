@@ -35,6 +35,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Explanation
             "its replicas reach each other again; nothing is lost",
         )
     }));
+    remedies.extend(last_copy::delete_clone(facts, id));
     remedies.extend(story.service_remedies());
     remedies.extend(last_copy::degrade(facts, id));
     remedies.extend(story.sync_remedies());
