@@ -11,6 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tests::Node::{A1, B1};
 use tests::cluster::{Cluster, Options};
+use tests::link::Condition;
 use tests::nbd::Session;
 use tests::patience::{wait_until, within};
 use tests::{tool, verify};
@@ -192,6 +193,32 @@ fn an_idle_guest_keeps_its_volume_although_it_has_not_reconnected() {
     relocate(&cluster, "site-a");
     drop(guest);
     Session::open(&cluster.nbd(B1), DEMO).unwrap().close();
+}
+
+#[test]
+fn an_idle_client_keeps_its_volume_when_its_node_hears_late_that_the_primary_returns() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20).in_namespaces());
+    // kvdb's leader commits the move with the witness, and closes the tunnel before the other site learns of the commit.
+    let distant = Condition {
+        delay: Duration::from_millis(40),
+        ..Condition::GOOD
+    };
+    cluster.set_link(A1, B1, distant);
+    for (home, away, sites) in [
+        (B1, A1, ["site-a", "site-b"]),
+        (A1, B1, ["site-b", "site-a"]),
+    ] {
+        let idle = verify::open(&cluster.nbd(home), DEMO, SOON);
+        for site in sites {
+            relocate(&cluster, site);
+            let refusal = Session::open(&cluster.nbd(away), DEMO).unwrap_err();
+            assert!(refusal.to_string().contains("in use"), "{refusal}");
+        }
+        drop(idle);
+        wait_until("the volume is idle", SOON, || {
+            cluster.volume(DEMO)?.primary.is_none().then_some(())
+        });
+    }
 }
 
 #[test]

@@ -54,6 +54,8 @@ struct Comer {
     machine: String,
     manner: Manner,
     intent: Option<Intent>,
+    /// Whether the replica on this node can serve it, should the volume come here.
+    has_replica: bool,
 }
 
 /// Why a client was not forwarded to a place.
@@ -64,7 +66,7 @@ enum NotThere {
     OtherEpoch(String),
     /// The place is not reached, or is stopping.
     Unreached(String),
-    /// See [`Intent::Join`].
+    /// The replica on this node should serve it: see [`ForwardedExports::open_volume`].
     Idle(String),
     /// Another client has the volume.
     InUse(String),
@@ -139,7 +141,7 @@ impl ForwardedExports {
         // The primary enforces this. Here it only sets the flag that the client sees.
         info.read_only = access(catalog, Some(record), &applicant) == Ok(Access::Read);
         let mut not_there = None;
-        if first == Some(self.me) && comer.intent == Some(Intent::Join) {
+        if first == Some(self.me) && comer.has_replica {
             return Err(NotThere::Idle("this node is its primary".to_owned()));
         }
         // A node whose replica is unusable forwards before kvdb has noted that it gave the volume up.
@@ -288,8 +290,8 @@ impl Exports for ForwardedExports {
             }
             let catalog = self.newest();
             let intent = export_name::find(&catalog, name)?.intent(&catalog, &client);
-            let export = self.open_volume(name, client, intent).await?;
-            Ok(export.expect("only a client that joins is told that the volume is idle"))
+            let export = self.open_volume(name, client, intent, false).await?;
+            Ok(export.expect("a client is handed back only to a replica"))
         })
     }
 
@@ -314,12 +316,16 @@ fn unreached(catalog: &Catalog, record: &VolumeRecord, why: &str) -> String {
 }
 
 impl ForwardedExports {
-    /// Forwards a client to the volume's primary. None if the intent is [`Intent::Join`], and the replica here should serve it.
+    /// Forwards a client to the volume's primary.
+    ///
+    /// With `has_replica`, returns none as soon as the replica here should serve the client: the volume is coming to this node,
+    /// or it is idle and the intent is [`Intent::Join`].
     pub async fn open_volume(
         &self,
         name: &str,
         client: Connection,
         intent: Option<Intent>,
+        has_replica: bool,
     ) -> Result<Option<Arc<dyn Export>>, Refusal> {
         let mut news = self.catalogs.subscribe();
         let (mut tries, begun) = (0, Instant::now());
@@ -331,7 +337,7 @@ impl ForwardedExports {
                 record,
                 manner,
             } = find(&catalog, self.me, name)?;
-            (comer.manner, comer.intent) = (manner, intent);
+            (comer.manner, comer.intent, comer.has_replica) = (manner, intent, has_replica);
             tries += 1;
             let forwarded = tokio::select! {
                 forwarded = self.forward(&catalog, (volume, record), &comer) => forwarded,
@@ -358,7 +364,7 @@ impl ForwardedExports {
                         message,
                     });
                 }
-                Err(NotThere::Idle(_)) if intent == Some(Intent::Join) => return Ok(None),
+                Err(NotThere::Idle(_)) if has_replica => return Ok(None),
                 Err(NotThere::Told(reason) | NotThere::Idle(reason)) => (reason, true),
                 Err(NotThere::OtherEpoch(why)) => (why, is_over),
                 Err(NotThere::Unreached(why)) => (unreached(&catalog, record, &why), is_over),
@@ -396,6 +402,7 @@ impl ForwardedExports {
             machine,
             manner: Manner::Alone,
             intent: None,
+            has_replica: false,
         })
     }
 }

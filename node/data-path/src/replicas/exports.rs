@@ -65,7 +65,7 @@ impl NodeExports {
 
     /// Opens the replica here, or forwards the client, in the order that [`entry`] gives.
     ///
-    /// With `awaits_release`, returns none while an idle primary has yet to release the volume to the replica here.
+    /// With `awaits_release`, returns none while the primary has yet to release the volume to the replica here.
     async fn open_volume(
         &self,
         name: &str,
@@ -73,17 +73,20 @@ impl NodeExports {
         intent: Option<Intent>,
         awaits_release: bool,
     ) -> Result<Option<Arc<dyn Export>>, Refusal> {
-        let forward = |intent| self.forwarded.open_volume(name, client.clone(), intent);
+        let forward = |intent, has_replica| {
+            (self.forwarded).open_volume(name, client.clone(), intent, has_replica)
+        };
         let (catalog, me) = (self.catalog(), self.node);
         let found = export_name::find(&catalog, name)?;
         let (volume, info, manner) = (found.volume, info(found.record), found.manner);
         if !found.record.replicas.contains(&me) {
-            return forward(intent).await;
+            return forward(intent, false).await;
         }
         let may_forward = entry::may_forward(&catalog, manner, export_name::wants_forwarding(name));
         let mut forwarding_error = None;
         if may_forward && entry::forwards_first(found.record, me, intent) {
-            match forward(intent).await {
+            match forward(intent, true).await {
+                Ok(None) => {}
                 // The primary may be gone, and this replica may take over.
                 Err(refusal) if refusal.kind != RefusalKind::InUse => {
                     forwarding_error = Some(refusal)
@@ -109,7 +112,7 @@ impl NodeExports {
             && !matches!(error, AttachError::Unusable(_));
         let forwarded = match forwarding_error {
             Some(refusal) => Err(refusal),
-            None => forward(intent.or(joins.then_some(Intent::Join))).await,
+            None => forward(intent.or(joins.then_some(Intent::Join)), joins).await,
         };
         forwarded.map_err(|refusal| {
             let message = match error {
