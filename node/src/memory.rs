@@ -9,6 +9,10 @@ use std::path::Path;
 const RESERVE_BYTES_MAX: u64 = 128 << 20;
 /// The first version of cgroups writes a larger number for "no limit".
 const LIMIT_BYTES_MAX: u64 = 1 << 60;
+/// Larger allocations come straight from the kernel. The longest frame is smaller.
+const MAPPED_BYTES_MIN: i32 = 4 << 20;
+/// Freed memory that an arena keeps: more than the journal lets a peer have in flight.
+const KEPT_BYTES_MAX: i32 = 32 << 20;
 
 /// What [`measure`] found last. There is one process, so there is one of these.
 static MEASURED: Mutex<Measured> = Mutex::new(Measured {
@@ -109,6 +113,27 @@ pub fn spare_address_space() {
     }
 }
 
+/// Makes glibc reuse the buffers of long writes. By default it returns them to the kernel at once, and each of their pages faults again.
+pub fn keep_freed_buffers(threads: usize) {
+    if let Some(kept) = kept_bytes(total_bytes(), threads) {
+        #[cfg(target_env = "gnu")]
+        // SAFETY: they only set numbers of the allocator.
+        unsafe {
+            libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
+            libc::mallopt(libc::M_TRIM_THRESHOLD, kept);
+        }
+    }
+}
+
+/// How much freed memory an arena may keep; none if the node has too little for that to help.
+///
+/// Each thread may have an arena, and [`give_back`] does not reach the free end of one. So together they keep at most an eighth.
+fn kept_bytes(total_bytes: u64, threads: usize) -> Option<i32> {
+    let share = total_bytes / 8 / threads.max(1) as u64;
+    let kept = i32::try_from(share).unwrap_or(i32::MAX).min(KEPT_BYTES_MAX);
+    (kept >= MAPPED_BYTES_MIN).then_some(kept)
+}
+
 /// Has the allocator give back what was freed: that would count as used for good.
 pub fn give_back() {
     #[cfg(target_env = "gnu")]
@@ -160,6 +185,14 @@ fn figure(text: &str, key: &str) -> u64 {
 mod tests {
     use super::*;
     use std::fs;
+
+    #[test]
+    fn all_arenas_together_keep_a_small_part_of_the_memory() {
+        assert_eq!(kept_bytes(64 << 30, 32), Some(32 << 20));
+        assert_eq!(kept_bytes(2 << 30, 32), Some(8 << 20));
+        assert_eq!(kept_bytes(512 << 20, 32), None);
+        assert_eq!(kept_bytes(0, 32), None);
+    }
 
     #[test]
     fn a_cgroup_above_counts_and_its_page_cache_does_not() {

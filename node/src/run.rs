@@ -75,6 +75,7 @@ pub fn run(config: Config, form_without: &[String]) -> anyhow::Result<()> {
     open_files::raise();
     memory::spare_address_space();
     Needs::of(&config).check_start()?;
+    memory::keep_freed_buffers(threads::needed());
     run_alone(&config, plan).map_err(|error| with_shortages(&config, error))
 }
 
