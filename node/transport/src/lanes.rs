@@ -4,7 +4,7 @@ use crate::handler::SendError;
 use crate::wire::{
     Class, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Lane, encode_frame_header, encode_mixed_header,
 };
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::mem;
@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 /// What each queued frame counts for besides its bytes, so that frames without content are bounded, too.
 const FRAME_OVERHEAD_BYTES: usize = 64;
+const HEADERS_PER_ALLOCATION: usize = 64;
 
 /// The lanes on which this node has sent in a session.
 pub(crate) struct Lanes {
@@ -54,6 +55,19 @@ struct Waiting {
     /// What the frames count for.
     bytes: usize,
     ended: bool,
+    /// Room for the next headers.
+    headers: BytesMut,
+}
+
+impl Waiting {
+    fn mixed_header(&mut self, lane: Lane, bytes: usize) -> Bytes {
+        let header = encode_mixed_header(lane, bytes);
+        if self.headers.capacity() < header.len() {
+            self.headers.reserve(HEADERS_PER_ALLOCATION * header.len());
+        }
+        self.headers.extend_from_slice(&header);
+        self.headers.split().freeze()
+    }
 }
 
 impl Lanes {
@@ -85,10 +99,10 @@ impl Lanes {
     pub(crate) fn push(
         &self,
         lane: Lane,
-        parts: Vec<Bytes>,
+        parts: impl AsRef<[Bytes]> + IntoIterator<Item = Bytes>,
         start_writer: impl FnOnce(Arc<Queue>),
     ) -> Result<usize, SendError> {
-        let bytes: usize = parts.iter().map(Bytes::len).sum();
+        let bytes: usize = parts.as_ref().iter().map(Bytes::len).sum();
         if bytes > FRAME_BYTES_MAX {
             return Err(SendError::TooLong { bytes });
         }
@@ -97,10 +111,6 @@ impl Lanes {
         let queue = match mixed {
             Some(queue) => Arc::clone(queue),
             None => self.queue(lane, start_writer)?,
-        };
-        let header = match mixed {
-            Some(_) => Bytes::copy_from_slice(&encode_mixed_header(lane, bytes)),
-            None => Bytes::copy_from_slice(&encode_frame_header(bytes)),
         };
         let counted = bytes + FRAME_HEADER_BYTES + FRAME_OVERHEAD_BYTES;
         let queued_bytes = &self.queued_bytes[class];
@@ -115,6 +125,10 @@ impl Lanes {
             return Err(SendError::SessionOver);
         }
         let before = waiting.chunks.len();
+        let header = match mixed {
+            Some(_) => waiting.mixed_header(lane, bytes),
+            None => Bytes::copy_from_slice(&encode_frame_header(bytes)),
+        };
         waiting.chunks.push(header);
         waiting
             .chunks

@@ -18,7 +18,7 @@
 //! Reading order: [`handler`] and `config` (what a user sees), [`transport`] (start, send, call, stop), and then from the bottom up:
 //! 1. What is said: [`wire`] (the bytes), `generation`, [`forwarding`] (what is said first in a tunnel).
 //! 2. Who says it: `credentials`, `validity`, `verifier`, `trust`, `x509`, `suitability`, `identity`, `signer`, [`certificates`] (the authority).
-//! 3. Sockets: `quic` (tuning), `tls` (TLS over TCP), `retransmits`, [`tunnel`] (bytes beside the session), `listening`.
+//! 3. Sockets: `quic` and `buffers` (tuning), `tls` (TLS over TCP), `retransmits`, [`tunnel`] (bytes beside the session), `listening`.
 //! 4. State: `gate` (the order of callbacks), `lanes`, `budget` and `refusals` make a `session`; that, `obstacle`, `contact` and `twin_list` a `peer`;
 //!    `known` has all peers, and `shared` everything.
 //! 5. The tasks of a session: `sending` and `receiving` (streams), `mixed` and `backlog` (lanes over TLS), `calls`, `serving` (until its end).
@@ -29,6 +29,7 @@ mod accept;
 mod admission;
 mod backlog;
 mod budget;
+mod buffers;
 mod calls;
 pub mod certificates;
 mod config;

@@ -1,5 +1,6 @@
 //! Where a node is reached: one address, by QUIC over UDP and by TLS over TCP.
 
+use crate::buffers::{self, Buffer};
 use crate::config::Config;
 use crate::generation::{self, LINEAGE_PROTOCOL};
 use crate::identity::Identity;
@@ -52,6 +53,8 @@ impl Ports {
         let handshakes = Handshakes::new(config, trust, &agreed_seconds)?;
         let (socket, listener) = bind(config.listen)?;
         listener.set_nonblocking(true)?;
+        Buffer::Receive.enlarge(&listener);
+        buffers::report_limit();
         Ok(Ports {
             endpoint: quic::endpoint(socket, handshakes.quic_server.clone())?,
             listener: TcpListener::from_std(listener)?,

@@ -1,17 +1,15 @@
 //! One TLS connection that carries the frames of many lanes: one task sends all that has queued up in one go, and takes what comes.
 
 use crate::backlog::Backlog;
+use crate::buffers::Buffer;
 use crate::lanes::{Queue, Queued};
 use crate::session::Session;
-use crate::tls::{SEALED_BYTES_MAX, TlsSocket};
+use crate::tls::{CONTENT_BYTES_MAX, SEALED_BYTES_MAX, TlsSocket};
 use crate::wire::{Class, NextMixed, Violation, next_mixed_frame};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
-
-/// Chunks are put together up to so many bytes, which is what a TLS record carries.
-const TOGETHER_BYTES_MAX: usize = 16 << 10;
 
 /// Why a connection came to its end.
 #[derive(Debug, thiserror::Error)]
@@ -56,20 +54,24 @@ pub(crate) async fn carry(
     mut tls: Box<TlsSocket>,
     queue: &Queue,
 ) -> End {
-    if let Err(error) = tls.limit_unsent() {
-        tracing::debug!(%error, "the kernel may queue megabytes ahead of a quiet volume");
+    match tls.limit_unsent() {
+        // Only bytes in flight can then fill the buffer, and the host's window bounds those.
+        Ok(()) if class == Class::Write => Buffer::Send.enlarge(tls.socket()),
+        Ok(()) => {}
+        Err(error) => {
+            tracing::debug!(%error, "the kernel may queue megabytes ahead of a quiet volume");
+        }
     }
     if class == Class::Resync {
         tls.pace();
     }
     let mut taken = Taken::default();
-    let mut together = Vec::new();
     let retransmits = &session.retransmits[class.index()];
     let mut over = pin!(session.over());
     loop {
         retransmits.look_if_asked(tls.socket());
         let turn = deliver(session, class, &mut tls)
-            .and_then(|()| send(session, class, &mut tls, queue, &mut taken, &mut together));
+            .and_then(|()| send(session, class, &mut tls, queue, &mut taken));
         if let Err(end) = turn {
             return end;
         }
@@ -103,7 +105,7 @@ fn deliver(session: &Session, class: Class, tls: &mut TlsSocket) -> Result<(), E
             }
             NextMixed::Missing { bytes } => {
                 // At most one frame is unfinished here, so that what a peer can announce is bounded.
-                tls.plain.reserve(bytes);
+                tls.expect(bytes);
                 return Ok(());
             }
         }
@@ -117,7 +119,6 @@ fn send(
     tls: &mut TlsSocket,
     queue: &Queue,
     taken: &mut Taken,
-    together: &mut Vec<u8>,
 ) -> Result<(), End> {
     loop {
         tls.send_at_once()?;
@@ -133,34 +134,21 @@ fn send(
                 return Ok(());
             }
         }
-        seal(tls, &mut taken.chunks, together)?;
+        seal(tls, &mut taken.chunks)?;
     }
 }
 
-/// Seals the next chunks: a long one as it is, short ones together.
-fn seal(
-    tls: &mut TlsSocket,
-    chunks: &mut VecDeque<Bytes>,
-    together: &mut Vec<u8>,
-) -> io::Result<()> {
-    let mut sealed = 0;
-    while sealed < SEALED_BYTES_MAX
-        && let Some(chunk) = chunks.pop_front()
-    {
-        if together.len() + chunk.len() <= TOGETHER_BYTES_MAX {
-            together.extend_from_slice(&chunk);
-            continue;
-        }
-        sealed += together.len() + chunk.len();
-        if !together.is_empty() {
-            tls.seal(together)?;
-            together.clear();
-        }
-        tls.seal(&chunk)?;
-    }
-    if !together.is_empty() {
-        tls.seal(together)?;
-        together.clear();
-    }
-    Ok(())
+/// Seals about [`SEALED_BYTES_MAX`] of the next chunks, which are still in the processor's cache when the kernel copies them.
+fn seal(tls: &mut TlsSocket, chunks: &mut VecDeque<Bytes>) -> io::Result<()> {
+    let mut room = SEALED_BYTES_MAX;
+    tls.seal_parts(std::iter::from_fn(|| {
+        let first = chunks.front_mut().filter(|_| room > 0)?;
+        // A short remainder is not worth another system call.
+        let part = match first.len() > room + CONTENT_BYTES_MAX {
+            true => first.split_to(room),
+            false => chunks.pop_front()?,
+        };
+        room = room.saturating_sub(part.len());
+        Some(part)
+    }))
 }

@@ -16,7 +16,7 @@ pub(crate) fn send(
     session: &Arc<Session>,
     runtime: &Handle,
     lane: Lane,
-    parts: Vec<Bytes>,
+    parts: impl AsRef<[Bytes]> + IntoIterator<Item = Bytes>,
 ) -> Result<(), SendError> {
     let bytes = session.lanes.push(lane, parts, |queue| {
         let session = Arc::clone(session);

@@ -1,62 +1,49 @@
 //! TLS 1.3 over one TCP socket: bytes sealed into what goes out, bytes opened from what came in.
 //!
-//! The records are rustls's ("unbuffered" interface); the buffers are ours, so that one read takes all that the socket has and one write
-//! sends all that was sealed. A stream that is cut off is the end of its session, whoever cut it: no closing record is needed.
+//! One read takes all that the socket has, and one write sends all that was sealed. A byte is copied once when it is sent, and not when it is
+//! received. A stream that is cut off is the end of its session, whoever cut it: no closing record is needed.
+//!
+//! Reading order: `handshake`, `records`, `incoming`.
 
+mod handshake;
+mod incoming;
+mod records;
+
+use self::handshake::{Handshake, refused};
+use self::incoming::Incoming;
+pub(crate) use self::records::CONTENT_BYTES_MAX;
+use self::records::Records;
+use crate::buffers::Buffer;
 use crate::pacing::Pacer;
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use rustix::net::sockopt;
 use rustls::client::UnbufferedClientConnection;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::UnbufferedServerConnection;
-use rustls::unbuffered::{ConnectionState, EncodeError, EncryptError, UnbufferedStatus};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::AsyncWrite;
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Taken from the socket at once, at most. A TLS record has some 16 KiB; a flight of a handshake may have 64 KiB.
-const READ_BYTES: usize = 128 << 10;
-/// The most that one record adds to what it carries, generously; a change of keys may come before it.
-const RECORD_OVERHEAD_BYTES: usize = 256;
-/// Room for sealed bytes that is kept for the next ones.
-const KEPT_BYTES_MAX: usize = 512 << 10;
 /// A connection that said nothing for so long says that it is there.
 const KEPT_ALIVE_AFTER: Duration = Duration::from_secs(30);
 /// With so many bytes sealed, the rest waits until these are with the kernel.
 pub(crate) const SEALED_BYTES_MAX: usize = 256 << 10;
-/// What a record carries.
-const RECORD_BYTES: usize = 16 << 10;
-
-enum Records {
-    Client(UnbufferedClientConnection),
-    Server(UnbufferedServerConnection),
-}
-
-/// What rustls is ready for.
-enum Next {
-    /// Look again: something was done.
-    Again,
-    /// All that came is opened, and what was to be sealed is.
-    Idle,
-    /// The handshake needs more from the peer.
-    Blocked,
-    /// The peer sends no more.
-    Closed,
-}
 
 /// A TLS connection of which both ends are known.
 pub(crate) struct TlsSocket {
     socket: TcpStream,
     records: Records,
-    /// Came, and is not opened yet.
-    incoming: BytesMut,
-    /// Opened, and not taken yet.
+    peer_certificates: Vec<CertificateDer<'static>>,
+    protocol: Option<Vec<u8>>,
+    /// Opened, and not taken yet. Take only from its front: it shares its memory with `incoming`.
     pub(crate) plain: BytesMut,
+    incoming: Incoming,
     outgoing: Outgoing,
     pacer: Option<Pacer>,
 }
@@ -64,9 +51,7 @@ pub(crate) struct TlsSocket {
 /// What was sealed and is not sent yet.
 #[derive(Default)]
 struct Outgoing {
-    /// Longer than what is in it: bytes once there are used again without being cleared.
     bytes: Vec<u8>,
-    filled: usize,
     sent: usize,
 }
 
@@ -91,8 +76,8 @@ impl TlsSocket {
         unanswered_for: Duration,
     ) -> io::Result<TlsSocket> {
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        let records = UnbufferedClientConnection::new(Arc::clone(config), name).map_err(refused)?;
-        TlsSocket::shake_hands(stream, Records::Client(records), unanswered_for).await
+        let it = UnbufferedClientConnection::new(Arc::clone(config), name).map_err(refused)?;
+        TlsSocket::shake_hands(stream, Handshake::Client(it), unanswered_for).await
     }
 
     /// Shakes hands with whoever connected.
@@ -101,13 +86,13 @@ impl TlsSocket {
         config: &Arc<rustls::ServerConfig>,
         unanswered_for: Duration,
     ) -> io::Result<TlsSocket> {
-        let records = UnbufferedServerConnection::new(Arc::clone(config)).map_err(refused)?;
-        TlsSocket::shake_hands(stream, Records::Server(records), unanswered_for).await
+        let it = UnbufferedServerConnection::new(Arc::clone(config)).map_err(refused)?;
+        TlsSocket::shake_hands(stream, Handshake::Server(it), unanswered_for).await
     }
 
     async fn shake_hands(
-        socket: TcpStream,
-        records: Records,
+        mut socket: TcpStream,
+        handshake: Handshake,
         unanswered_for: Duration,
     ) -> io::Result<TlsSocket> {
         socket.set_nodelay(true)?;
@@ -116,47 +101,27 @@ impl TlsSocket {
         // For what stands between the sites and forgets connections that say nothing.
         sockopt::set_socket_keepalive(&socket, true)?;
         sockopt::set_tcp_keepidle(&socket, KEPT_ALIVE_AFTER)?;
-        let mut tls = TlsSocket {
+        let established = handshake.run(&mut socket).await?;
+        Ok(TlsSocket {
             socket,
-            records,
-            incoming: BytesMut::new(),
-            plain: BytesMut::new(),
+            records: established.records,
+            peer_certificates: established.peer_certificates,
+            protocol: established.protocol,
+            plain: established.plain,
+            incoming: Incoming::new(established.sealed),
             outgoing: Outgoing::default(),
             pacer: None,
-        };
-        while tls.is_shaking_hands() {
-            tls.drive(&[])?;
-            tls.flush().await?;
-            if tls.is_shaking_hands() && !tls.exchange().await? {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
-        }
-        tls.flush().await?;
-        Ok(tls)
-    }
-
-    fn is_shaking_hands(&self) -> bool {
-        match &self.records {
-            Records::Client(records) => records.is_handshaking(),
-            Records::Server(records) => records.is_handshaking(),
-        }
+        })
     }
 
     /// The certificates of the other end, which TLS has verified.
     pub(crate) fn peer_certificates(&self) -> &[CertificateDer<'static>] {
-        let certificates = match &self.records {
-            Records::Client(records) => records.peer_certificates(),
-            Records::Server(records) => records.peer_certificates(),
-        };
-        certificates.unwrap_or_default()
+        &self.peer_certificates
     }
 
     /// What both ends have agreed to speak.
     pub(crate) fn protocol(&self) -> Option<&[u8]> {
-        match &self.records {
-            Records::Client(records) => records.alpn_protocol(),
-            Records::Server(records) => records.alpn_protocol(),
-        }
+        self.protocol.as_deref()
     }
 
     /// What carries it.
@@ -173,6 +138,8 @@ impl TlsSocket {
     /// send megabytes between two samples.
     pub(crate) fn pace(&mut self) {
         self.pacer = Some(Pacer::new(Instant::now()));
+        // Its reader may stall, and there may be many such connections.
+        Buffer::Receive.restore(&self.socket);
     }
 
     fn has_sent(&mut self, bytes: usize) {
@@ -184,7 +151,21 @@ impl TlsSocket {
 
     /// Seals bytes into what is to be sent.
     pub(crate) fn seal(&mut self, plain: &[u8]) -> io::Result<()> {
-        self.drive(plain)
+        self.seal_parts([plain])
+    }
+
+    /// The same for several parts, which share records.
+    pub(crate) fn seal_parts(
+        &mut self,
+        parts: impl IntoIterator<Item: Deref<Target = [u8]>>,
+    ) -> io::Result<()> {
+        let sealed = self.records.seal(parts, &mut self.outgoing.bytes);
+        sealed.map_err(refused)
+    }
+
+    /// Announces that nothing is taken from `plain` before it has `missing` more bytes, so that room is made for all of them at once.
+    pub(crate) fn expect(&mut self, missing: usize) {
+        self.incoming.expected_bytes = self.plain.len() + missing;
     }
 
     /// Whether something sealed is not sent yet.
@@ -216,7 +197,6 @@ impl TlsSocket {
     /// Waits until something came or went, and opens what came; false when nothing comes any more.
     /// Given up, it has lost nothing.
     pub(crate) async fn exchange(&mut self) -> io::Result<bool> {
-        self.incoming.reserve(READ_BYTES);
         let came = std::future::poll_fn(|context| self.poll(context)).await?;
         if came == Some(0) {
             return Ok(false);
@@ -228,18 +208,13 @@ impl TlsSocket {
     }
 
     fn open_what_came(&mut self) -> io::Result<()> {
-        self.drive(&[])?;
-        // Rustls has looked at all of it: what is left is part of one record, or of one flight of a handshake.
-        if self.incoming.len() >= READ_BYTES {
-            return Err(io::Error::other("a TLS record without an end"));
-        }
-        Ok(())
+        let opened = self.incoming.open(&mut self.records, &mut self.plain);
+        opened.map_err(refused)
     }
 
     /// Ready as soon as something is opened; with false when nothing comes any more. Reads nothing before what is opened was taken.
     pub(crate) fn poll_plain(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
         while self.plain.is_empty() {
-            self.incoming.reserve(READ_BYTES);
             if ready!(self.poll_incoming(context))? == 0 {
                 return Poll::Ready(Ok(false));
             }
@@ -281,12 +256,7 @@ impl TlsSocket {
 
     /// Ready with how many bytes came.
     fn poll_incoming(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let mut room = ReadBuf::uninit(self.incoming.spare_capacity_mut());
-        ready!(Pin::new(&mut self.socket).poll_read(context, &mut room))?;
-        let bytes = room.filled().len();
-        // SAFETY: so many bytes of the spare capacity were just filled.
-        unsafe { self.incoming.set_len(self.incoming.len() + bytes) };
-        Poll::Ready(Ok(bytes))
+        (self.incoming).poll_read(&mut self.socket, context, &mut self.plain)
     }
 
     /// Waits until at least so many bytes are opened.
@@ -298,29 +268,6 @@ impl TlsSocket {
         }
         Ok(())
     }
-
-    /// Opens what came, and seals `seal` once all of that is done.
-    fn drive(&mut self, seal: &[u8]) -> io::Result<()> {
-        loop {
-            let (plain, outgoing) = (&mut self.plain, &mut self.outgoing);
-            let incoming = &mut self.incoming[..];
-            let (discard, next) = match &mut self.records {
-                Records::Client(records) => {
-                    act(records.process_tls_records(incoming), seal, plain, outgoing)
-                }
-                Records::Server(records) => {
-                    act(records.process_tls_records(incoming), seal, plain, outgoing)
-                }
-            };
-            self.incoming.advance(discard);
-            match next.map_err(refused)? {
-                Next::Again => {}
-                Next::Blocked if seal.is_empty() => return Ok(()),
-                Next::Idle => return Ok(()),
-                Next::Closed | Next::Blocked => return Err(io::ErrorKind::UnexpectedEof.into()),
-            }
-        }
-    }
 }
 
 /// A socket that can connect to `to`, bound to `from` unless that is unspecified.
@@ -330,108 +277,23 @@ pub(crate) fn bound_socket(from: IpAddr, to: SocketAddr) -> io::Result<TcpSocket
     } else {
         TcpSocket::new_v6()?
     };
+    Buffer::Receive.enlarge(&socket);
     if !from.is_unspecified() && from.is_ipv4() == to.is_ipv4() {
         socket.bind(SocketAddr::new(from, 0))?;
     }
     Ok(socket)
 }
 
-fn refused(error: rustls::Error) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, error)
-}
-
-/// Does what rustls is ready for; with how many bytes of what came are done with.
-fn act<Data>(
-    status: UnbufferedStatus<'_, '_, Data>,
-    seal: &[u8],
-    plain: &mut BytesMut,
-    outgoing: &mut Outgoing,
-) -> (usize, Result<Next, rustls::Error>) {
-    let mut discard = status.discard;
-    let next = match status.state {
-        Err(error) => Err(error),
-        Ok(ConnectionState::ReadTraffic(mut traffic)) => loop {
-            match traffic.next_record() {
-                None => break Ok(Next::Again),
-                Some(Err(error)) => break Err(error),
-                Some(Ok(record)) => {
-                    discard += record.discard;
-                    if plain.capacity() - plain.len() < record.payload.len() {
-                        plain.reserve(READ_BYTES);
-                    }
-                    plain.extend_from_slice(record.payload);
-                }
-            }
-        },
-        Ok(ConnectionState::EncodeTlsData(mut data)) => {
-            let room = RECORD_BYTES + RECORD_OVERHEAD_BYTES;
-            outgoing
-                .append(room, |room| match data.encode(room) {
-                    Ok(bytes) => Ok(bytes),
-                    Err(EncodeError::InsufficientSize(size)) => Err(Some(size.required_size)),
-                    Err(EncodeError::AlreadyEncoded) => Err(None),
-                })
-                .map(|()| Next::Again)
-        }
-        Ok(ConnectionState::TransmitTlsData(data)) => {
-            data.done();
-            Ok(Next::Again)
-        }
-        Ok(ConnectionState::WriteTraffic(mut traffic)) if !seal.is_empty() => {
-            let records = seal.len().div_ceil(RECORD_BYTES);
-            let room = seal.len() + (records + 1) * RECORD_OVERHEAD_BYTES;
-            outgoing
-                .append(room, |room| match traffic.encrypt(seal, room) {
-                    Ok(bytes) => Ok(bytes),
-                    Err(EncryptError::InsufficientSize(size)) => Err(Some(size.required_size)),
-                    Err(EncryptError::EncryptExhausted) => Err(None),
-                })
-                .map(|()| Next::Idle)
-        }
-        Ok(ConnectionState::WriteTraffic(_)) => Ok(Next::Idle),
-        Ok(ConnectionState::BlockedHandshake) => Ok(Next::Blocked),
-        Ok(ConnectionState::PeerClosed | ConnectionState::Closed) => Ok(Next::Closed),
-        // Early data is switched off, and later kinds are unknown.
-        Ok(_) => Err(rustls::Error::General("an unknown state".to_owned())),
-    };
-    (discard, next)
-}
-
 impl Outgoing {
     fn rest(&self) -> &[u8] {
-        &self.bytes[self.sent..self.filled]
+        &self.bytes[self.sent..]
     }
 
     fn has_sent(&mut self, bytes: usize) {
         self.sent += bytes;
-        if self.sent == self.filled {
-            (self.filled, self.sent) = (0, 0);
-            if self.bytes.len() > KEPT_BYTES_MAX {
-                self.bytes.truncate(KEPT_BYTES_MAX);
-                self.bytes.shrink_to_fit();
-            }
-        }
-    }
-
-    /// Lets `fill` put bytes behind those that are there, in `room` or in as many as it says that it needs.
-    fn append(
-        &mut self,
-        mut room: usize,
-        mut fill: impl FnMut(&mut [u8]) -> Result<usize, Option<usize>>,
-    ) -> Result<(), rustls::Error> {
-        loop {
-            let end = self.filled + room;
-            if self.bytes.len() < end {
-                self.bytes.resize(end, 0);
-            }
-            match fill(&mut self.bytes[self.filled..end]) {
-                Ok(bytes) => {
-                    self.filled += bytes;
-                    return Ok(());
-                }
-                Err(Some(needed)) if needed > room => room = needed,
-                Err(_) => return Err(rustls::Error::EncryptError),
-            }
+        if self.sent == self.bytes.len() {
+            self.bytes.clear();
+            self.sent = 0;
         }
     }
 }

@@ -144,7 +144,7 @@ impl Transport {
         peer: NodeId,
         session: SessionId,
         lane: Lane,
-        parts: Vec<Bytes>,
+        parts: impl AsRef<[Bytes]> + IntoIterator<Item = Bytes>,
     ) -> Result<(), SendError> {
         match self.shared.known.session(peer) {
             Some(present) if present.id == session => {

@@ -146,6 +146,7 @@ pub(crate) fn configurations_with(
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
     // Each session is proven anew: no tickets.
     server.send_tls13_tickets = 0;
+    server.enable_secret_extraction = true;
     let mut client = ClientConfig::builder_with_details(provider, clock())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(io::Error::other)?
@@ -155,6 +156,7 @@ pub(crate) fn configurations_with(
         .map_err(io::Error::other)?;
     client.alpn_protocols = vec![PROTOCOL.to_vec()];
     client.resumption = Resumption::disabled();
+    client.enable_secret_extraction = true;
     Ok(Configurations {
         server,
         client,

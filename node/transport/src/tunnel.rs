@@ -12,9 +12,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Short pieces that are written at once are put together up to so many bytes.
-const TOGETHER_BYTES_MAX: usize = 64 << 10;
-
 /// What both ends of a tunnel speak that know more of clients than the first version did (ALPN): who opens it says first who its client is. With an older node
 /// the common protocol is agreed on, and neither end says anything that such a node does not know.
 pub(crate) const TUNNEL_PROTOCOL: &[u8] = b"isthmus-tunnel/2";
@@ -25,7 +22,6 @@ pub struct Tunnel {
     /// Who reads and who writes may be different tasks, and each has to be woken.
     over_for_reads: Over,
     over_for_writes: Over,
-    together: Vec<u8>,
     tells_of_clients: bool,
 }
 
@@ -74,7 +70,6 @@ impl Tunnel {
             socket: Box::new(socket),
             over_for_reads: Over::of(over()),
             over_for_writes: Over::of(over()),
-            together: Vec::new(),
             tells_of_clients,
         }
     }
@@ -90,13 +85,6 @@ impl Tunnel {
     fn poll_sent(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.over_for_writes.check(context)?;
         self.socket.poll_send(context)
-    }
-
-    fn write(&mut self, plain: &[u8]) -> io::Result<usize> {
-        let plain = &plain[..plain.len().min(SEALED_BYTES_MAX)];
-        self.socket.seal(plain)?;
-        self.socket.send_at_once()?;
-        Ok(plain.len())
     }
 }
 
@@ -121,12 +109,11 @@ impl AsyncRead for Tunnel {
 
 impl AsyncWrite for Tunnel {
     fn poll_write(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.poll_sent(context))?;
-        Poll::Ready(self.write(bytes))
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -135,20 +122,14 @@ impl AsyncWrite for Tunnel {
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_sent(context))?;
-        let this = &mut *self;
-        let first = pieces.iter().find(|piece| !piece.is_empty());
-        if let Some(first) = first.filter(|piece| piece.len() >= TOGETHER_BYTES_MAX) {
-            return Poll::Ready(this.write(first));
-        }
-        let mut together = std::mem::take(&mut this.together);
-        together.clear();
-        for piece in pieces {
-            let room = TOGETHER_BYTES_MAX - together.len();
-            together.extend_from_slice(&piece[..piece.len().min(room)]);
-        }
-        let written = this.write(&together);
-        this.together = together;
-        Poll::Ready(written)
+        let mut written = 0;
+        self.socket.seal_parts(pieces.iter().map(|piece| {
+            let piece = &piece[..piece.len().min(SEALED_BYTES_MAX - written)];
+            written += piece.len();
+            piece
+        }))?;
+        self.socket.send_at_once()?;
+        Poll::Ready(Ok(written))
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -160,12 +160,7 @@ impl HostLoop {
                 Lane::Write => isthmus_transport::Lane::Write(volume),
                 Lane::Resync => isthmus_transport::Lane::Resync(volume),
             };
-            let parts = if body.is_empty() {
-                vec![head]
-            } else {
-                vec![head, body]
-            };
-            if let Err(error) = transport.send(to, session, lane, parts) {
+            if let Err(error) = transport.send(to, session, lane, [head, body]) {
                 tracing::warn!(peer = %to, %volume, %error, "could not queue a frame: restarting the session with this peer");
                 // A lane with a hole is no lane, and both ends must know of it: one that went on would wait for what never comes.
                 transport.end_session(to, session, "could not queue a frame");
