@@ -8,13 +8,44 @@ use tests::flood::{self, Flood};
 use tests::link::Condition;
 use tests::patience::wait_until;
 use tests::released::deadlock;
-use tests::{Node, verify};
+use tests::{Node, tool, verify};
 
 #[test]
 fn deep_queues_at_both_sites_are_all_answered() {
     let cluster = Cluster::start(&deadlock::options());
     for flood in deadlock::flood(&cluster) {
         flood.finish();
+    }
+}
+
+#[test]
+fn the_sockets_for_writes_hold_a_volumes_credit_with_the_default_limits_of_older_kernels() {
+    let options = Options::with_volume(1 << 20).in_namespaces();
+    let mut cluster = Cluster::lay_out(&options);
+    let run_at = |cluster: &Cluster, node, script: &str| {
+        let namespace = cluster.namespace(node).unwrap();
+        tool::run("ip", &["netns", "exec", namespace, "sh", "-ec", script])
+    };
+    for node in Node::ALL {
+        let limits = "cd /proc/sys/net/ipv4; echo 4096 16384 4194304 >tcp_wmem; echo 4096 131072 6291456 >tcp_rmem";
+        run_at(&cluster, node, limits);
+        cluster.start_node(node);
+    }
+    cluster.until_ready(&options);
+    // a1 dials, and b1 accepts.
+    for (node, peer) in [(Node::A1, Node::B1), (Node::B1, Node::A1)] {
+        let list = format!("ss -HOtnmi dst {}", cluster.addresses(peer).peer().ip());
+        let sockets = wait_until("only the connection for writes is large", SOON, || {
+            let sockets = run_at(&cluster, node, &list);
+            let count = |size| sockets.matches(size).count();
+            (["rb33554432", "tb33554432", "rb6291456"].map(count) == [1; 3]).then_some(sockets)
+        });
+        let writes = sockets.lines().find(|it| it.contains("tb33554432"));
+        let (_, scales) = writes.unwrap().split_once("wscale:").unwrap();
+        for scale in scales.split([',', ' ']).take(2) {
+            let window = 65535_u64 << scale.parse::<u32>().unwrap();
+            assert!(window >= 15 << 20, "{sockets}");
+        }
     }
 }
 

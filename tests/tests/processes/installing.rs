@@ -108,6 +108,9 @@ fn check_the_installed_files(host: &Host) {
         ""
     );
     host.run("dpkg -S man1/isthmusd-config-install.1.gz completions/domain-ctl docs/start/install.md; isthmusd config check");
+    // Files stand in for the kernel's limits, which belong to the whole machine.
+    let limits = host.run("unshare -m sh -ec 'mount -t tmpfs none /proc/sys/net/core; cd /proc/sys/net/core; echo 212992 >wmem_max; echo 67108864 >rmem_max; /var/lib/dpkg/info/isthmus.postinst configure >&2; cat wmem_max rmem_max'");
+    assert_eq!(limits, "16777216\n67108864\n");
     assert_eq!(
         host.run(
             "stat -c '%U %a' /etc/isthmus/{isthmusd.toml,tls,tls/ca-key.pem} /var/lib/isthmus"
