@@ -16,7 +16,7 @@ use isthmus_repository::{BackupRequest, BackupVolume, Error, Parent, Set};
 use isthmus_runtime::now_ms;
 use isthmus_transfer::{SnapshotIdentity, VolumeDescription};
 use ring::digest::{SHA256, digest};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -192,10 +192,13 @@ fn skipped(attempt: &Attempt, task: &BackupTask) -> Option<BTreeMap<String, Stri
     let selected = subjects::find(catalog, &schedule.plan.subjects)
         .ok()?
         .volumes;
+    // The backup drops each volume whose name is listed, and a new volume may have the name of a deleted one in this task (I21).
+    let own = task.volumes.iter().filter_map(|it| catalog.volumes.get(it));
+    let own_names = BTreeSet::from_iter(own.map(|it| &it.name));
     let others = selected
         .iter()
-        .filter(|it| !task.volumes.contains(it))
-        .map(|it| &catalog.volumes[it]);
+        .map(|it| &catalog.volumes[it])
+        .filter(|it| !own_names.contains(&it.name));
     // The restore may have ended since.
     let restored =
         others.filter(|it| !it.is_standby && (it.restore.is_some() || it.last_restore.is_some()));
