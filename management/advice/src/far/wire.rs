@@ -8,7 +8,7 @@ use isthmus_transfer::stream::Header;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Begins the reason of a stream's abort if the point can't be read now, but may be later.
+/// Begins the reason of a stream's abort, or the error of a request for hashes, if the point can't be read now, but may be later.
 pub const UNAVAILABLE_PREFIX: &str = "the source must wait: ";
 
 /// Pairs the sender with the cluster whose peer token it presents.

@@ -7,7 +7,7 @@ use crate::seams::Response;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use http::StatusCode;
-use isthmus_advice::far::wire::AnswerPart;
+use isthmus_advice::far::wire::{AnswerPart, UNAVAILABLE_PREFIX};
 use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints::peering_answer;
 use isthmus_api::{ApiError, fallback};
@@ -31,6 +31,9 @@ pub enum PeerError {
     /// No node could answer. It may pass.
     #[error("{0}")]
     Unreachable(String),
+    /// The peer answers, but can't read the point now.
+    #[error("{0}")]
+    Unreadable(String),
     /// The peer does not have the point or the protection.
     #[error("{0}")]
     Gone(String),
@@ -160,6 +163,7 @@ impl PeerClient {
             self.0.addresses.len(),
             BTreeMap::new(),
         );
+        let mut unreadable = None;
         for place in (first..first + count).map(|it| it % count) {
             match self
                 .send_to(&self.0.addresses[place], path, body.clone())
@@ -170,15 +174,17 @@ impl PeerClient {
                     self.0.failures.fetch_add(1, Relaxed);
                     reasons.insert(place, format!("{}: {why}", self.0.addresses[place]));
                 }
+                // Another node may reach a replica that this one does not.
+                Err(error @ PeerError::Unreadable(_)) => unreadable = Some(error),
                 decided => {
                     self.0.failures.store(0, Relaxed);
                     return Ok((decided?, &self.0.addresses[place]));
                 }
             }
         }
-        Err(PeerError::Unreachable(
-            Vec::from_iter(reasons.into_values()).join("; "),
-        ))
+        Err(unreadable.unwrap_or_else(|| {
+            PeerError::Unreachable(Vec::from_iter(reasons.into_values()).join("; "))
+        }))
     }
 
     async fn send_to(&self, address: &str, path: &str, body: Bytes) -> Result<Response, PeerError> {
@@ -208,6 +214,7 @@ async fn checked(
         StatusCode::NOT_FOUND => PeerError::Gone(words),
         StatusCode::PRECONDITION_FAILED => PeerError::NoBase,
         _ if status.is_client_error() => PeerError::Refused(words),
+        _ if words.starts_with(UNAVAILABLE_PREFIX) => PeerError::Unreadable(words),
         _ => PeerError::Unreachable(words),
     })
 }

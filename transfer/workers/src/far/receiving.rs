@@ -23,7 +23,7 @@ use isthmus_api::endpoint::Endpoint;
 use isthmus_api::endpoints;
 use isthmus_catalog::{
     Catalog, Command, FarCommand, IntakeSource, IntakeStep, IntakeVolume, JobCommand, JobId,
-    JobStage, PointId, ProtectionCommand, Provenance,
+    JobStage, PointId, ProtectionCommand, Provenance, Role,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -82,9 +82,20 @@ enum Error {
     #[error(transparent)]
     Peer(#[from] PeerError),
     #[error(transparent)]
-    Stream(#[from] StreamError),
+    Stream(StreamError),
     #[error(transparent)]
     Volume(#[from] VolumeError),
+}
+
+impl From<StreamError> for Error {
+    fn from(error: StreamError) -> Error {
+        match error {
+            StreamError::Aborted(why) if why.starts_with(UNAVAILABLE_PREFIX) => {
+                Error::Peer(PeerError::Unreadable(why))
+            }
+            error => Error::Stream(error),
+        }
+    }
 }
 
 /// Starts the worker of the job with this fencing number.
@@ -217,11 +228,10 @@ impl Worker {
                     drop(connection);
                     return Ok(part.writer.done().await?);
                 }
-                (Err(Error::Stream(StreamError::Aborted(why))), _)
-                    if why.starts_with(UNAVAILABLE_PREFIX) =>
-                {
+                (Err(Error::Peer(PeerError::Unreadable(why))), _) => {
                     // The source's replicas work, since they have cut another point. So this one is lost.
-                    if newest > *unreadable_since.get_or_insert(self.newest_offered()) {
+                    let has_cut = newest > *unreadable_since.get_or_insert(self.newest_offered());
+                    if has_cut || self.is_overtaken_by_relocation() {
                         return Err(failed(&format!(
                             "the source has a newer point, and can't read this one ({why})"
                         )));
@@ -323,6 +333,15 @@ impl Worker {
             .heard
             .as_ref()?
             .newest
+    }
+
+    /// Whether the source relocates with a later point than this one. It then cuts no more points, so waiting for one would never end.
+    fn is_overtaken_by_relocation(&self) -> bool {
+        let catalog = self.own.kvdb.catalog();
+        let record = catalog.protection(&self.protection).ok();
+        record.and_then(|it| it.heard.as_ref()).is_some_and(|it| {
+            matches!(it.standing.role, Role::Relocating { .. }) && it.newest > Some(self.point)
+        })
     }
 
     /// Gives the job to another node, if that reaches the peer and this one does not. The supervisor then ends this worker.

@@ -1,15 +1,15 @@
 //! Answers a peer. It can read only the points of protections that it shares, and choose which of them are kept for it.
 
-use super::calls::own_digests;
 use crate::commit::{KVDB_WITHIN, Patience};
 use crate::node::Node;
 use crate::seams::{Observer, Response};
 use crate::transfers::export::{self, ExportOrder};
+use crate::transfers::reading::ImageReader;
 use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::StatusCode;
 use isthmus_advice::far::wire::{
-    AnswerPart, ImageRequest, Manifest, PointRequest, StateReply, StateRequest,
+    AnswerPart, ImageRequest, Manifest, PointRequest, StateReply, StateRequest, UNAVAILABLE_PREFIX,
 };
 use isthmus_advice::far::{plan, transfer, view};
 use isthmus_advice::rejection::{Rejection, RejectionKind, Unavailable};
@@ -23,7 +23,8 @@ use isthmus_catalog::{
     PeerRecord, ProtectionCommand,
 };
 use isthmus_runtime::{now_ms, timeout};
-use isthmus_transfer::digests::Digests;
+use isthmus_transfer::VolumeError;
+use isthmus_transfer::digests::{Digests, digests};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -172,8 +173,16 @@ impl Asker {
         let keep = ProtectionCommand::Verify(request.image.point);
         self.commit(FarCommand::Protection(request.protection, keep))
             .await?;
-        let digests = own_digests(&self.own, image, request.offset).await;
-        digests.map_err(|why| Rejection::unavailable(ApiError::new(why)))
+        let image = ImageReader::of(&self.own, image.volume, image.snapshot);
+        let page = digests(&image, request.offset).await;
+        page.map_err(|error| match error {
+            VolumeError::Unavailable(why) => {
+                Rejection::unavailable(ApiError::new(format!("{UNAVAILABLE_PREFIX}{why}")))
+            }
+            VolumeError::NoBase(why) | VolumeError::Failed(why) => {
+                Rejection::conflict(ApiError::new(why))
+            }
+        })
     }
 
     /// The stream of an image, for [`crate::transfers::export::begin`].
