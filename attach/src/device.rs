@@ -143,12 +143,15 @@ impl Device {
 
     /// Whether requests are in flight, and none completes within half a second.
     pub fn is_stalled(self) -> bool {
-        // The fields of Documentation/block/stat.rst: requests in flight, and completed reads, writes and discards.
         let sample = || {
+            // On Linux 6.18, the same count in `stat` omits the requests of partitions.
+            let in_flight = self.attribute("inflight")?;
+            let is_busy = in_flight.split_whitespace().any(|it| it != "0");
+            // The fields of Documentation/block/stat.rst: completed reads, writes and discards.
             let text = self.attribute("stat")?;
             let fields = Vec::from_iter(text.split_whitespace());
             let field = |index: usize| fields.get(index)?.parse::<u64>().ok();
-            (field(8)? > 0).then(|| [0, 4, 11].map(field))
+            is_busy.then(|| [0, 4, 11].map(field))
         };
         sample().is_some_and(|before| {
             std::thread::sleep(STALLED_AFTER);
