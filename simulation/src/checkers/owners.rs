@@ -13,6 +13,8 @@ pub struct Owners {
     evicted: BTreeMap<VolumeId, BTreeSet<NodeId>>,
     /// The hand-overs that were asked for and have not begun.
     asked: Vec<(VolumeId, NodeId)>,
+    /// Those that have begun, with the revision. After a rollback, a node may apply that commit again from its log.
+    begun: BTreeSet<(VolumeId, NodeId, u64)>,
 }
 
 impl Owners {
@@ -62,7 +64,9 @@ impl Owners {
         };
         if old.holders().next().is_none() {
             evicted.clear();
-        } else if evicted.remove(&node) || new.is_in_hand_over() {
+        } else if (evicted.remove(&node) || new.is_in_hand_over())
+            && self.begun.insert((id, node, catalog.revision))
+        {
             let asked = self.asked.iter().position(|it| *it == (id, node));
             let why = || format!("{node} has {id} beside its owner, without a hand-over");
             self.asked.swap_remove(asked.ok_or_else(why)?);
