@@ -104,6 +104,30 @@ impl Lock {
     }
 }
 
+impl Repository {
+    /// Removes the locks of the jobs that `is_finished` names, as [`crate::LockOwner::is_finished`] does. Takes no lock.
+    ///
+    /// # Errors
+    /// If the store can't be used.
+    pub async fn remove_locks(&self, is_finished: impl Fn(&str) -> bool) -> Result<(), Error> {
+        for lock in self.store.list("locks").await? {
+            if lock.bytes == 0 || Id::parse(&lock.name).is_none() {
+                continue;
+            }
+            let path = format!("locks/{}", lock.name);
+            let owner = match self.load::<LockFile>(path.clone(), FILE_BYTES_MAX).await {
+                Ok(file) => file.and_then(|it| it.isthmus_owner),
+                Err(Error::Unreadable { .. }) => None,
+                Err(error) => return Err(error),
+            };
+            if owner.is_some_and(|it| is_finished(&it)) {
+                self.store.discard(&path).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
 impl Held {
     /// Of two clients that each write and then list, at least one sees the other.
     async fn take(&self) -> Result<(), Error> {

@@ -159,3 +159,28 @@ async fn a_job_removes_the_lock_that_its_expired_keys_had_to_leave() {
     assert_restores(&job, &backup, &disk.data).await;
     site.restic("check");
 }
+
+#[tokio::test]
+async fn only_the_locks_of_finished_jobs_are_removed() {
+    let site = Site::folder();
+    let repository = site.create().await;
+    let backup = back_up(&repository, &mut Disk::full(MIB, 1), 1, None).await;
+    let (meter, mut restorers) = (Meter::default(), Vec::new());
+    let holders = [
+        owned_by(&repository, "east/1", ""),
+        owned_by(&repository, "west/1", ""),
+        repository.clone(),
+    ];
+    let mut locks = Vec::new();
+    for holder in &holders {
+        restorers.push(holder.open_backup(&backup.id, &meter).await.unwrap());
+        let new = site
+            .files("locks")
+            .into_iter()
+            .find(|it| !locks.contains(it));
+        locks.push(new.unwrap());
+    }
+    repository.remove_locks(|it| it == "east/1").await.unwrap();
+    let left = Vec::from_iter(locks.iter().map(|it| it.exists()));
+    assert_eq!(left, [false, true, true]);
+}

@@ -4,7 +4,7 @@ use super::outage;
 use crate::commit::{KVDB_WITHIN, Patience};
 use crate::node::Node;
 use crate::repositories::opening;
-use crate::repositories::writers::writer;
+use crate::repositories::writers::{JobNames, writer};
 use crate::transfer_reports::Transfer;
 use isthmus_catalog::{
     Catalog, Command, JobId, JobRecord, Level, RepositoryCommand, RepositoryHealth,
@@ -280,16 +280,10 @@ impl Worker {
         let found = catalog.fenced_job(self.job.0, self.job.1);
         let found = found.and_then(|it| Ok((it.clone(), catalog.repository(&name)?.clone())));
         let (record, known) = found.map_err(|it| Error::Invalid(it.to_string()))?;
-        let (prefix, node) = (
-            format!("{} job ", writer(&catalog, &known.settings, None).token),
-            Arc::clone(&own),
-        );
+        let (names, node) = (JobNames::new(&catalog, &known.settings), Arc::clone(&own));
         let owner = LockOwner {
-            name: format!("{prefix}{}", self.job.0),
-            is_finished: Arc::new(move |owner| {
-                let id = owner.strip_prefix(&prefix).and_then(|it| it.parse().ok());
-                id.is_some_and(|id| node.kvdb.catalog().jobs.has_ended(JobId(id)))
-            }),
+            name: names.of(self.job.0),
+            is_finished: Arc::new(move |owner| names.has_ended(&node.kvdb.catalog(), owner)),
             released: self.released_locks.clone(),
         };
         let repository = opening::open(&own, &name, &known.settings)

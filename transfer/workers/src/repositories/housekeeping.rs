@@ -1,5 +1,6 @@
-//! Fetches the keys that this node lacks, and deletes the caches of removed repositories.
+//! Fetches the keys that this node lacks, deletes the caches of removed repositories, and has ended jobs' locks removed.
 
+use super::left_locks::LeftLocks;
 use super::peers;
 use crate::node::Node;
 use isthmus_catalog::Catalog;
@@ -11,7 +12,7 @@ const KEYS_PERIOD: Duration = Duration::from_secs(2);
 
 /// Runs until it is dropped.
 pub async fn run(own: &Arc<Node>) {
-    let mut cached = None;
+    let (mut cached, mut locks) = (None, LeftLocks::default());
     loop {
         sleep(KEYS_PERIOD).await;
         let catalog = own.kvdb.catalog();
@@ -24,6 +25,7 @@ pub async fn run(own: &Arc<Node>) {
         for record in catalog.far.peers.values() {
             peers::key(own, record.pairing.token.key).await;
         }
+        locks.follow(own, &catalog);
         let ids = repository_ids(&catalog);
         if cached
             .replace(ids.clone())
