@@ -10,7 +10,9 @@
 mod backups;
 mod commit;
 pub mod far;
+mod housekeeping;
 pub mod images;
+mod left_locks;
 mod mailbox;
 pub mod node;
 pub mod repositories;

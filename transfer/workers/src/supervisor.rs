@@ -3,9 +3,8 @@
 //! Invariant: a job's task runs only while this node's catalog names the node as its worker, under the task's fencing number.
 
 use crate::node::Node;
-use crate::repositories::housekeeping;
 use crate::seams::Observer;
-use crate::{backups, far};
+use crate::{backups, far, housekeeping};
 use isthmus_catalog::{Catalog, JobId, JobStage};
 use isthmus_engine::NodeId;
 use isthmus_mutation::Mutation;

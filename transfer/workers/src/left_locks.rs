@@ -3,10 +3,10 @@
 //! A worker removes its own lock, unless it is killed or its keys are revoked first. This cluster's next job ignores such a lock, but other
 //! clusters would wait until it expires.
 
-use super::opening;
-use super::writers::JobNames;
 use crate::far::turn;
 use crate::node::Node;
+use crate::repositories::opening;
+use crate::repositories::writers::JobNames;
 use crate::seams::Pool;
 use isthmus_catalog::{Catalog, JobId, JobOutcome};
 use isthmus_repository::Error;

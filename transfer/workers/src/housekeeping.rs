@@ -1,8 +1,8 @@
 //! Fetches the keys that this node lacks, deletes the caches of removed repositories, and has ended jobs' locks removed.
 
-use super::left_locks::LeftLocks;
-use super::peers;
+use crate::left_locks::LeftLocks;
 use crate::node::Node;
+use crate::repositories::peers;
 use isthmus_catalog::Catalog;
 use isthmus_runtime::{blocking, sleep};
 use std::sync::Arc;
