@@ -190,6 +190,15 @@ impl Simulation {
         })
     }
 
+    /// Whether kvdb still counts on a disk that was replaced.
+    pub(crate) fn has_unreported_disk_loss(&self) -> bool {
+        let catalog = self.kvdb.catalog();
+        self.nodes.iter().any(|node| {
+            let known = catalog.nodes.get(&node.id).and_then(|it| it.incarnation);
+            known.is_some_and(|it| it != node.store.incarnation)
+        })
+    }
+
     /// What the node's processes have asked so far and is still on its way never arrives.
     pub(super) fn forget_requests_of(&mut self, index: usize) {
         self.kvdb.forgotten[index] = self.nodes[index].life;

@@ -10,6 +10,13 @@ pub const SELECTOR: &str = "app=db";
 
 impl Operator {
     pub(super) async fn create_volume(&self) -> Option<()> {
+        // As in one cluster: the new volume's only in-sync replica must not be on a disk that is gone already.
+        let end = self.end;
+        (self
+            .world
+            .with(move |it| !it.ends[end].cluster.has_unreported_disk_loss()))
+        .await
+        .then_some(())?;
         let catalog = self.world.catalog(self.end).await;
         let name = VOLUMES
             .iter()
