@@ -235,7 +235,7 @@ pub struct VolumeStore {
     changes: BTreeSet<u64>,
     checkpoints: Checkpoints,
     jobs: BTreeMap<OpId, Job>,
-    /// A read waits for a write that the disk has or gets.
+    /// Something waits for a write that the disk has or gets.
     hurried: bool,
     /// Metadata that was damaged at opening, and was recovered.
     recovered: Vec<&'static str>,

@@ -87,3 +87,19 @@ fn a_copy_that_saturates_the_link_is_reported_as_slow_and_drops_no_replica() {
     let log = fs::read_to_string(cluster.folder().join("a1.log")).unwrap();
     assert!(!log.contains("left the in-sync set"), "{log}");
 }
+
+#[test]
+fn a_replica_returns_while_a_client_overwrites_the_same_blocks_without_a_pause() {
+    let mut cluster = Cluster::start(&Options::with_volume(1 << 20));
+    let mut session = verify::open(&cluster.nbd(Node::A1), DEMO, SOON);
+    let mut overwrite = || session.write(0, &vec![1; 64 << 10]).unwrap();
+    cluster.kill(Node::B1);
+    overwrite();
+    cluster.start_node(Node::B1);
+    thread::scope(|scope| {
+        let returning = scope.spawn(|| cluster.until_in_sync(SOON));
+        while !returning.is_finished() {
+            overwrite();
+        }
+    });
+}

@@ -99,14 +99,11 @@ impl ExtentQueue {
         !self.waiting.is_empty()
     }
 
-    /// Whether a read waits for a change that runs.
-    pub(super) fn holds_up_a_read(&self) -> bool {
-        let is_read = |part: &Part| matches!(part.kind, PartKind::Read | PartKind::Status);
-        // What waits behind a merge would not be seen.
-        let presses = |part: &Part| is_read(part) || part.kind == PartKind::Merge;
-        self.paused.is_empty()
+    /// Whether a part waits for a change that runs. Writes count too: those to one block run one at a time, so each one's delay adds up.
+    pub(super) fn holds_up_others(&self) -> bool {
+        self.has_waiting()
+            && self.paused.is_empty()
             && self.running().any(|part| part.kind.changes())
-            && self.waiting.iter().take(WINDOW).any(presses)
     }
 
     /// Whether a write is on its way to one of the extent's slots.

@@ -37,7 +37,7 @@ impl VolumeStore {
         if self.active[&extent].has_waiting() {
             self.spill_extent(extent);
         }
-        if self.active[&extent].holds_up_a_read() {
+        if self.active[&extent].holds_up_others() {
             self.hurried = true;
         }
         if self.active[&extent].is_idle() {
