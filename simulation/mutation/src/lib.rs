@@ -292,6 +292,10 @@ pub enum Mutation {
     HideDamage,
     /// A copy that was set aside keeps its new name after a failover to one of its points.
     KeepSetAsideNames,
+    /// A failover that runs again after a rollback takes the role, although the peer has taken it back since.
+    RepeatOvertakenFailover,
+    /// No node removes the lock of a cancelled or failed job.
+    KeepLeftLocks,
     /// A point goes into the copy that has its volume's name (I21).
     MatchCopiesByName,
     /// A source that is short of space also deletes the points that it has received (I22).
@@ -342,7 +346,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// The mistakes that need the workers, which run only in `simulation regions`.
-    pub const REGIONS: [Mutation; 42] = [
+    pub const REGIONS: [Mutation; 44] = [
         Mutation::HandOverEarly,
         Mutation::TakeRoleEarly,
         Mutation::IgnoreFarFailover,
@@ -362,6 +366,8 @@ impl Mutation {
         Mutation::AbandonResumedJobs,
         Mutation::HideDamage,
         Mutation::KeepSetAsideNames,
+        Mutation::RepeatOvertakenFailover,
+        Mutation::KeepLeftLocks,
         Mutation::MatchCopiesByName,
         Mutation::YieldReceivedPoints,
         Mutation::TrustLostPoints,

@@ -9,6 +9,7 @@ use crate::repositories::opening;
 use crate::repositories::writers::JobNames;
 use crate::seams::Pool;
 use isthmus_catalog::{Catalog, JobId, JobOutcome};
+use isthmus_mutation::Mutation;
 use isthmus_repository::Error;
 use isthmus_runtime::{Instant, Task, sleep};
 use std::collections::BTreeMap;
@@ -60,7 +61,7 @@ impl LeftLocks {
 /// One node tries at a time. The others stand by, in case it goes away.
 async fn keep_trying(own: Arc<Node>, name: String) {
     for _ in 0..TRIES {
-        if turn::is_own(&own) {
+        if turn::is_own(&own) && !Mutation::KeepLeftLocks.is_on() {
             match remove(&own, &name).await {
                 Ok(()) => return,
                 Err(error) => {
