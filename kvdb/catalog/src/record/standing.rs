@@ -84,6 +84,13 @@ impl Direction {
         }
     }
 
+    /// The turns that came after `turn`. There are none if this direction lacks it.
+    #[must_use]
+    pub fn after(&self, turn: u64) -> &[u64] {
+        let at = self.0.iter().rposition(|it| *it == turn);
+        at.map_or(&[], |at| &self.0[at + 1..])
+    }
+
     /// The direction that follows from this one, and from the peer's.
     #[must_use]
     pub fn turned(&self, peer: Option<&Direction>, turn: u64) -> Direction {

@@ -174,7 +174,7 @@ fn of_roles(facts: &Facts, record: &ProtectionRecord, name: &str) -> Option<(Str
                 "wait for the peer; if it is lost and has not taken over, run domain-ctl confirm protection {name}"
             ),
         ),
-        (Role::Source, Some((role, Relation::Diverged))) if role.sends() => (
+        (Role::Source, Some((role, Relation::Diverged | Relation::Same))) if role.sends() => (
             "both clusters serve its volumes, and their contents are diverging",
             format!(
                 "choose one, and run {reverse} at the other; its writes are kept as a snapshot"

@@ -4,7 +4,7 @@
 
 use super::{Commit, Rule, Sight};
 use crate::regions::world::{ENDS, PROTECTION, World};
-use isthmus_catalog::{Catalog, Membership, ProtectionRecord, Relation, Role};
+use isthmus_catalog::{Catalog, Membership, ProtectionRecord, Role};
 use isthmus_engine::VolumeId;
 use std::collections::BTreeMap;
 
@@ -30,7 +30,9 @@ impl World {
                 format!("{name} serves beside its peer, without a failover"),
             );
         }
-        if after.serves() && heard.is_some_and(|it| it.1 == Relation::Behind) {
+        let has_successor = (heard.zip(after.standing.direction.0.last()))
+            .is_some_and(|((it, _), turn)| !it.standing.direction.after(*turn).is_empty());
+        if after.serves() && has_successor {
             self.violate(
                 Rule::OneWriter,
                 format!("{name} serves, but has heard of its successor"),

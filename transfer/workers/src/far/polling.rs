@@ -96,11 +96,9 @@ impl Poller {
             tag,
             ..
         } = asked.await.map_err(|it| it.to_string())?;
-        for (name, why) in hand_over::postpone(
-            &self.own.kvdb.catalog(),
-            pairing.cluster_id,
-            &mut announcement,
-        ) {
+        let catalog = self.own.kvdb.catalog();
+        hand_over::withhold_later_turns(&catalog, pairing.cluster_id, &mut announcement);
+        for (name, why) in hand_over::postpone(&catalog, pairing.cluster_id, &mut announcement) {
             self.commit(FarCommand::Protection(
                 name,
                 ProtectionCommand::Problem(why),

@@ -336,22 +336,27 @@ impl Catalog {
     }
 
     fn become_source(&mut self, name: &str, turn: u64, at_ms: u64) -> String {
+        let mut what =
+            format!("this cluster is now the source of protection {name}, by a failover");
         if let Some(record) = self.far.protections.get(name) {
-            let direction = record
-                .standing
-                .direction
-                .turned(record.heard.as_ref().map(|it| &it.standing.direction), turn);
+            let ours = &record.standing.direction;
+            let theirs = record.heard.as_ref().map(|it| &it.standing.direction);
+            // A rollback has undone this failover's first end, and the source has changed again since.
+            let is_overtaken = self.level >= Level::FOURTH
+                && theirs.is_some_and(|it| !it.after(turn).is_empty())
+                && !Mutation::RepeatOvertakenFailover.is_on();
+            let (role, direction) = if is_overtaken {
+                what = format!(
+                    "the peer has taken protection {name} over since this failover; its volumes take no clients here"
+                );
+                (Role::Superseded, ours.clone())
+            } else {
+                (Role::Source, ours.turned(theirs, turn))
+            };
             self.edit_protection(name, |it| it.is_doubted = false);
-            self.set_standing(
-                name,
-                Standing {
-                    role: Role::Source,
-                    direction,
-                },
-                at_ms,
-            );
+            self.set_standing(name, Standing { role, direction }, at_ms);
         }
-        format!("this cluster is now the source of protection {name}, by a failover")
+        what
     }
 }
 

@@ -29,8 +29,14 @@ impl Catalog {
             {
                 "one of its volumes is being restored: wait for that, see domain-ctl get jobs"
             }
-            (Role::Superseded, Some(Relation::Same))
-            | (Role::Superseded | Role::Source, Some(Relation::Behind | Relation::Diverged)) => {
+            // Version 0.3 can leave two sources that each take the other's turn for an earlier one.
+            (Role::Source, Some(Relation::Same)) if self.level < Level::FOURTH => {
+                "both clusters took the role in the same failover: finish this cluster's upgrade first"
+            }
+            (
+                Role::Superseded | Role::Source,
+                Some(Relation::Same | Relation::Behind | Relation::Diverged),
+            ) => {
                 let has_volumes = |it: &PointRecord| !self.volumes_of_point(record, *it).is_empty();
                 return Ok(self.common_point(record).filter(has_volumes));
             }

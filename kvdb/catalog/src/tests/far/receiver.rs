@@ -412,3 +412,28 @@ fn only_an_unproven_copy_can_be_deleted_and_it_is_fetched_again() {
     cluster.refused(fail_over(None));
     assert_eq!(cluster.catalog.wanted_point(cluster.p()), Some(point(3)));
 }
+
+#[test]
+fn two_sources_that_version_0_3_has_left_with_the_same_turns_can_be_reversed() {
+    let mut cluster = Cluster::paired(PeerChange::default());
+    (1..=3).for_each(|it| cluster.receive_point(it, 2));
+    let later = heard(1, |it| it.standing.direction = Direction(vec![1, 2, 3]));
+    let Command::Far(later) = later else {
+        unreachable!()
+    };
+    let FarCommand::Peer(_, PeerCommand::HeardInDetail(_, said, _)) = *later else {
+        unreachable!()
+    };
+    cluster.done(fail_over(None));
+    cluster.done(peer(PeerCommand::Heard(PEER_ID, said)));
+    cluster.cut_demo();
+    let to = cluster.demo().restore.unwrap().to;
+    cluster.done(word(&cluster.catalog, Word::Restored, to, DEMO));
+    assert_eq!(cluster.p().standing.direction.0, [1, 2, 3, 2]);
+
+    let refusal = cluster.refused(protection(ProtectionCommand::Reverse));
+    assert!(refusal.to_string().contains("upgrade"), "{refusal}");
+    cluster.catalog.level = Level::FOURTH;
+    cluster.done(protection(ProtectionCommand::Reverse));
+    assert_eq!(cluster.p().standing.role, Role::Receiver);
+}
