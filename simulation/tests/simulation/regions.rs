@@ -77,6 +77,21 @@ fn each_deliberate_mistake_breaks_its_rule() {
     assert!(missing.is_empty(), "no transcript shows {missing:?}");
 }
 
+/// Version 0.3 makes this mistake, so an upgraded cluster can inherit its result.
+#[cfg(feature = "mutations")]
+#[test]
+fn two_sources_after_a_repeated_failover_are_reported_and_can_be_reversed() {
+    use isthmus_mutation::Mutation;
+
+    let text = include_str!("../../scenarios/regions/failover-runs-again-after-a-rollback.txt");
+    // Both must serve long enough for the missing warning to count.
+    let longer = text.replace("\"faults_end_us\":20000000", "\"faults_end_us\":55000000");
+    assert_ne!(longer, text);
+    Mutation::turn_on(Some(Mutation::RepeatOvertakenFailover));
+    let broken = run(Plan::parse(&longer).unwrap(), None).findings.broken;
+    assert_eq!(Vec::from_iter(broken.into_keys()), [Rule::OneWriter]);
+}
+
 #[test]
 fn the_same_seed_runs_the_same_way_twice() {
     let has_both = |it: &Plan| {
