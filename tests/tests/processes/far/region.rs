@@ -43,7 +43,8 @@ fn a_database_starts_in_the_far_region_with_every_commit_before_the_point_and_co
         &near,
         &format!("create protection shop --peer far --every 5s --volume {data} --volume {wal}"),
     );
-    until(&far, |it| it.far_point.is_some());
+    // The source hears of it last, and has no RPO until then.
+    until(&near, |it| it.far_point.is_some());
     assert!(bridge.carried() > BALLAST_BYTES);
 
     bridge.set(LOSSY);
