@@ -18,7 +18,9 @@ use crate::index::Index;
 use crate::lock::Lock;
 use crate::meter::Meter;
 use crate::pack::Kind;
+use crate::receipts;
 use crate::repository::Repository;
+use crate::roster;
 use crate::segments::{EMPTY_SEGMENT, seal_empty_segment};
 use crate::snapshot::{Backup, COMPACT_VERSION, MANIFEST_VERSION, Manifest, Stored, image_name};
 use crate::staging::Staged;
@@ -118,6 +120,8 @@ impl<I: Image> Run<'_, I> {
         repository.keep_reserve().await?;
         let mut index = Index::load(repository, meter).await?;
         let mut plans = self.plan(&index, &backups).await?;
+        let receipts = repository.store.list_ids(receipts::FOLDER).await?;
+        let roster = repository.new_roster(&index, &backups, &receipts).await?;
         index.report_damage(repository, meter).await?;
         if index.needs_repair() {
             index.repair(repository, self.lock, meter).await?;
@@ -156,9 +160,10 @@ impl<I: Image> Run<'_, I> {
         uploader.flush().await?;
         let mut draft = self.draft(plans, files, left_out, is_compact);
         uploader.counts().copy_to(&mut draft.manifest.backup);
-        let root = draft
-            .write_trees(&copier, &mut uploader, request.files.clone())
-            .await?;
+        draft.manifest.roster = Some(Id::of(&roster));
+        let mut own_files = request.files.clone();
+        own_files.push((roster::FILE_NAME.to_owned(), roster));
+        let root = draft.write_trees(&copier, &mut uploader, own_files).await?;
         uploader.counts().copy_to(&mut draft.manifest.backup);
         // Before the commit, so that no interruption leaves a note that explains a finished backup's packs.
         repository.note_end(&job, tag).await?;
@@ -334,6 +339,7 @@ impl<I: Image> Run<'_, I> {
             token: request.token.clone(),
             chunk_bytes,
             file_lists: files.lists,
+            roster: None,
             backup: Backup {
                 labels: files.labels,
                 files: request.staged.as_ref().map(|_| files.count as u64),

@@ -2,12 +2,12 @@
 
 use crate::access::require;
 use crate::error::Error;
+use crate::fetch::fetch;
 use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::repository::Repository;
-use crate::restore::fetch::fetch;
 use crate::staging::{JSON_BYTES_MAX, PART_BYTES_MAX, PARTS_MAX, Texts};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

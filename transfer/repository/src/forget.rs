@@ -38,13 +38,14 @@ impl Repository {
         &self,
         id: &str,
         tree: Option<Id>,
+        replacement: Option<Id>,
         may_be_newest: bool,
     ) -> Result<(), Error> {
         // If this stops midway, the backup stays protected.
         self.store
             .delete(&format!("{}/{id}", snapshot::FOLDER))
             .await?;
-        self.give_up(id, tree, may_be_newest).await
+        self.give_up(id, tree, replacement, may_be_newest).await
     }
 
     async fn forget_as(&self, ids: &[String], writer: Option<&Writer>) -> Result<(), Error> {
@@ -88,7 +89,7 @@ impl Repository {
             for id in ids {
                 let at = doomed.iter().position(|it| it.id == *id);
                 let may_be_newest = at.is_none() || newest.contains(id);
-                self.delete_backup(id, at.map(|at| trees[at]), may_be_newest)
+                self.delete_backup(id, at.map(|at| trees[at]), None, may_be_newest)
                     .await?;
             }
             self.delete_old_receipts(&present, &trees).await

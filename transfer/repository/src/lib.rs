@@ -8,7 +8,7 @@
 //! * Lists that grow with a volume or with the number of blobs are in files, not in memory.
 //!
 //! Reading order: `object`, `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `segments`, `snapshot`);
-//! `lock`, `heads`, `marks`, `receipts`, `orphans`, `staging`; the operations (`listing`, `backup`, `restore`, `files`, `check`, `forget`, `prune`).
+//! `lock`, `heads`, `marks`, `receipts`, `orphans`, `roster`, `staging`; the operations (`listing`, `backup`, `restore`, `files`, `check`, `forget`, `prune`).
 
 mod access;
 mod backup;
@@ -17,6 +17,7 @@ mod check;
 mod chunks;
 mod creation;
 mod error;
+mod fetch;
 mod files;
 mod forget;
 mod heads;
@@ -35,6 +36,7 @@ mod receipts;
 mod repository;
 mod reserve;
 mod restore;
+mod roster;
 mod segments;
 mod snapshot;
 mod staging;

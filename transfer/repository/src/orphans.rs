@@ -7,19 +7,42 @@ use crate::index::{Index, Place};
 use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::repository::Repository;
+use crate::roster::TreePrefix;
 use crate::snapshot::OWN_FOLDER;
 use crate::task::blocking;
 use crate::tree::reader::{self, Walk};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 const DELETED: &str = "isthmus/deleted";
+const HEX_BYTES: u64 = 64;
 
 impl Repository {
-    pub(crate) async fn record_deletion(&self, tree: Id) -> Result<(), Error> {
+    /// The record names the tree of the backup that replaces this one, which no roster has yet.
+    pub(crate) async fn record_deletion(
+        &self,
+        tree: Id,
+        replacement: Option<Id>,
+    ) -> Result<(), Error> {
+        let text = replacement.map_or("deleted".to_owned(), |it| it.to_string());
         self.store
-            .put(&format!("{DELETED}/{tree}"), "deleted".into())
+            .put(&format!("{DELETED}/{tree}"), text.into())
             .await
+    }
+
+    pub(crate) async fn deleted_trees(&self) -> Result<Vec<Id>, Error> {
+        self.store.list_ids(DELETED).await
+    }
+
+    /// The trees that deletion records name as replacements.
+    pub(crate) async fn replacements(&self) -> Result<Vec<Id>, Error> {
+        let (mut trees, records) = (Vec::new(), self.store.list_files(DELETED).await?);
+        for record in records.into_iter().filter(|it| it.bytes == HEX_BYTES) {
+            let path = format!("{DELETED}/{}", record.id);
+            let text = self.store.get_range(&path, 0..HEX_BYTES).await?;
+            trees.extend(str::from_utf8(&text).ok().and_then(Id::parse));
+        }
+        Ok(trees)
     }
 
     /// The orphans among the trees that `walk` has not been given. Its waiting trees are roots.
@@ -31,7 +54,7 @@ impl Repository {
         mut walk: Walk,
         meter: &Meter,
     ) -> Result<Vec<Id>, Error> {
-        walk.add(&self.store.list_ids(DELETED).await?)?;
+        walk.add(&self.deleted_trees().await?)?;
         // For each pack: its unknown trees, less its known roots.
         let mut unexplained = HashMap::<_, i64>::new();
         let mut count = |tree, change| {
@@ -62,15 +85,18 @@ impl Repository {
         Ok(orphans)
     }
 
-    /// The paths of the records whose trees are in none of the `kept` packs.
+    /// The paths of the records whose trees are in none of the `kept` packs, and not `expected` by any roster.
     pub(crate) async fn needless_deletion_records(
         &self,
         index: &Index,
         kept: &HashSet<Id>,
+        expected: &BTreeSet<TreePrefix>,
     ) -> Result<Vec<String>, Error> {
         let (mut paths, is_kept) = (Vec::new(), |it: &Place| kept.contains(&it.pack.id));
-        for tree in self.store.list_ids(DELETED).await? {
-            if !index.places(tree, Kind::Tree)?.iter().any(is_kept) {
+        for tree in self.deleted_trees().await? {
+            if !expected.contains(&TreePrefix::of(tree))
+                && !index.places(tree, Kind::Tree)?.iter().any(is_kept)
+            {
                 paths.push(format!("{DELETED}/{tree}"));
             }
         }

@@ -125,7 +125,7 @@ impl Run<'_> {
                 }
             }
         }
-        let sparse = usage.sparse_packs(&index);
+        let (sparse, expected) = (usage.sparse_packs(&index), take(&mut usage.expected));
         let damaged = repack::blobs_of_damaged(self.repository, &index, &sparse).await?;
         let sizes = sparse
             .iter()
@@ -150,10 +150,14 @@ impl Run<'_> {
         .await?;
         let marks = index.marked.iter().filter(|id| !kept.contains(id));
         let mut leftovers = Vec::from_iter(marks.map(|id| (format!("{DAMAGED}/{id}"), 0)));
-        let records = self
+        let mut records = self
             .repository
-            .needless_deletion_records(&index, &kept)
+            .needless_deletion_records(&index, &kept, &expected)
             .await?;
+        // A missing backup may return with a roster that names any of them.
+        if report.spared_backups + report.held_packs > 0 {
+            records.clear();
+        }
         let paths = records.into_iter().chain(needless_lists);
         leftovers.extend(paths.map(|it| (it, 0)));
         let now_ms = self.lock.confirm().await?;

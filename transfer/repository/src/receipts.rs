@@ -6,10 +6,12 @@ use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;
 use crate::repository::Repository;
+use crate::roster::TreePrefix;
 use crate::snapshot;
 use crate::tree::reader::Walk;
 use isthmus_mutation::Mutation;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(crate) const FOLDER: &str = "isthmus/receipts";
@@ -34,11 +36,16 @@ pub(crate) struct Absent {
     /// Its id, or that of its tree if it has no receipt.
     name: Id,
     pub tree: Id,
+    pub is_orphan: bool,
 }
 
 impl Absent {
-    pub fn is_orphan(&self) -> bool {
-        self.name == self.tree
+    fn without_receipt(tree: Id, is_orphan: bool) -> Self {
+        Self {
+            name: tree,
+            tree,
+            is_orphan,
+        }
     }
 }
 
@@ -77,18 +84,20 @@ impl Repository {
         let present = self.store.list_ids(snapshot::FOLDER).await?;
         absent.retain(|it| present.binary_search(it).is_err());
         for id in &absent {
-            self.give_up(&id.to_string(), None, true).await?;
+            self.give_up(&id.to_string(), None, None, true).await?;
         }
-        let mut walk = Walk::default();
-        walk.add(&Vec::from_iter(
-            self.read_backups("").await?.0.iter().map(|it| it.tree),
-        ))?;
-        let orphans = self.orphans(&index, walk, meter).await?;
-        for &tree in &orphans {
-            self.record_deletion(tree).await?;
+        let (mut walk, backups) = (Walk::default(), self.read_backups("").await?.0);
+        let mut known = Vec::from_iter(backups.iter().map(|it| it.tree));
+        walk.add(&known)?;
+        let mut trees = self.orphans(&index, walk, meter).await?;
+        known.extend(&trees);
+        let expected = self.expected_backups(&index, &backups).await?;
+        trees.extend(self.unaccounted(expected, known).await?);
+        for &tree in &trees {
+            self.record_deletion(tree, None).await?;
         }
         self.give_up_strays(&index).await?;
-        Ok(absent.len() + orphans.len())
+        Ok(absent.len() + trees.len())
     }
 
     /// Ends the protection of a backup whose file is gone. By default, `tree` is the one in its receipt.
@@ -96,6 +105,7 @@ impl Repository {
         &self,
         backup: &str,
         tree: Option<Id>,
+        replacement: Option<Id>,
         may_be_newest: bool,
     ) -> Result<(), Error> {
         if may_be_newest {
@@ -109,19 +119,21 @@ impl Repository {
             None => self.read_receipt(&path).await,
         };
         match tree {
-            Ok(tree) => self.record_deletion(tree).await?,
+            Ok(tree) => self.record_deletion(tree, replacement).await?,
             Err(Error::Unreadable { .. }) => {}
             Err(error) => return Err(error),
         }
         self.store.delete(&path).await
     }
 
-    /// The backups that are not `present`, and are still spared. `walk` has seen the trees of those that are. It needs the exclusive lock.
+    /// The backups that are not `present`, and are still spared. `walk` has seen the trees of those that are, and `expected`
+    /// lacks them. It needs the exclusive lock.
     pub(crate) async fn absent_backups(
         &self,
         index: &Arc<Index>,
         present: &[Id],
         mut walk: Walk,
+        expected: BTreeSet<TreePrefix>,
         now_ms: i64,
         meter: &Meter,
     ) -> Result<Vec<Absent>, Error> {
@@ -136,11 +148,18 @@ impl Repository {
                     tree => tree?,
                 };
                 walk.add(&[tree])?;
-                absent.push(Absent { name, tree });
+                absent.push(Absent {
+                    name,
+                    tree,
+                    is_orphan: false,
+                });
             }
         }
         let orphans = self.orphans(index, walk, meter).await?;
-        absent.extend(orphans.into_iter().map(|tree| Absent { name: tree, tree }));
+        absent.extend(orphans.iter().map(|it| Absent::without_receipt(*it, true)));
+        let known = Vec::from_iter(absent.iter().map(|it| it.tree));
+        let others = self.unaccounted(expected, known).await?;
+        absent.extend(others.iter().map(|it| Absent::without_receipt(*it, false)));
         absent.sort_unstable_by_key(|it| it.name);
         self.without_expired(absent, now_ms).await
     }
@@ -158,7 +177,7 @@ impl Repository {
             }
         }
         let mut spared = Vec::new();
-        for backup @ Absent { name, tree } in absent {
+        for backup @ Absent { name, tree, .. } in absent {
             match missed.binary_search_by_key(&name, |it| it.id) {
                 Err(_) => {
                     self.store
@@ -166,7 +185,7 @@ impl Repository {
                         .await?
                 }
                 Ok(at) if now_ms.saturating_sub(missed[at].modified_ms) > SPARED_FOR_MS => {
-                    self.give_up(&name.to_string(), Some(tree), !backup.is_orphan())
+                    self.give_up(&name.to_string(), Some(tree), None, name != tree)
                         .await?;
                     continue;
                 }

@@ -1,7 +1,6 @@
 //! Restores the volumes of a backup, each in ascending order.
 
 mod batch;
-pub(crate) mod fetch;
 
 use crate::chunks::{BLOCK_BYTES, Grid, Zeroes, add_range};
 use crate::error::Error;

@@ -105,6 +105,9 @@ pub(crate) struct Manifest {
     /// For each part of the staged files, the blob that lists them.
     #[serde(default)]
     pub file_lists: Vec<Id>,
+    /// The blob that names the earlier backups.
+    #[serde(default)]
+    pub roster: Option<Id>,
     pub backup: Backup,
 }
 

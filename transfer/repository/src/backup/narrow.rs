@@ -101,5 +101,7 @@ async fn replace(
         .write_receipt(&new.manifest.backup.id, new_tree)
         .await?;
     lock.confirm().await?;
-    repository.delete_backup(&old_id, Some(tree), true).await
+    repository
+        .delete_backup(&old_id, Some(tree), Some(new_tree), true)
+        .await
 }

@@ -83,7 +83,7 @@ impl<I: Image> BackupRequest<I> {
             .files
             .iter()
             .map(|it| it.0.as_str())
-            .chain([MANIFEST_NAME]);
+            .chain([MANIFEST_NAME, crate::roster::FILE_NAME]);
         require(
             self.files.len() <= FILES_MAX && are_file_names(files),
             "a backup has at most 256 other files, with different names without slashes",

@@ -7,6 +7,7 @@ use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::receipts::Absent;
 use crate::repository::Repository;
+use crate::roster::TreePrefix;
 use crate::snapshot;
 use crate::strays::StrayList;
 use crate::task::blocking;
@@ -51,6 +52,8 @@ pub(super) struct Usage {
     pub held: HashSet<Id>,
     /// The paths of the lists of strays that hold nothing.
     pub needless_lists: Vec<String>,
+    /// The backups that the rosters name.
+    pub expected: BTreeSet<TreePrefix>,
 }
 
 impl Usage {
@@ -68,6 +71,7 @@ impl Usage {
             is_uncertain: false,
             held: HashSet::new(),
             needless_lists: Vec::new(),
+            expected: BTreeSet::new(),
         };
         let (mut walk, present) = (
             Walk::default(),
@@ -84,11 +88,18 @@ impl Usage {
         usage = usage
             .walk(repository, index, &mut walk, Roots::Present, meter)
             .await?;
+        let backups = repository.read_backups("").await?.0;
+        usage.expected = repository.expected_backups(index, &backups).await?;
+        drop(backups);
+        if !index.reader.bad_packs().is_empty() {
+            index.report_damage(repository, meter).await?;
+        }
+        let expected = &usage.expected - &roots.iter().copied().map(TreePrefix::of).collect();
         let absent = repository
-            .absent_backups(index, &present, take(&mut walk), now_ms, meter)
+            .absent_backups(index, &present, take(&mut walk), expected, now_ms, meter)
             .await?;
         let (orphans, mut others): (Vec<_>, Vec<_>) =
-            absent.into_iter().partition(Absent::is_orphan);
+            absent.into_iter().partition(|it| it.is_orphan);
         others.retain(|it| roots.insert(it.tree));
         for (group, kind) in [(orphans, Roots::Orphans), (others, Roots::Missing)] {
             for Absent { tree, .. } in group {

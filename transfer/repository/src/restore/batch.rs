@@ -1,9 +1,9 @@
 //! Turns a few chunks of a backup into the changes that a volume needs.
 
-use super::fetch::fetch;
 use crate::backup::copier::read_image;
 use crate::chunks::{BLOCK_BYTES, Grid, Zeroes, is_zero};
 use crate::error::Error;
+use crate::fetch::fetch;
 use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;

@@ -190,7 +190,7 @@ async fn a_prune_spares_a_missing_backup_without_a_receipt_until_it_expires_or_i
 }
 
 /// Removes files. The result puts them back.
-fn hide(paths: Vec<PathBuf>) -> impl Fn() {
+pub fn hide(paths: Vec<PathBuf>) -> impl Fn() {
     let files = Vec::from_iter(paths.into_iter().map(|it| (fs::read(&it).unwrap(), it)));
     files.iter().for_each(|it| fs::remove_file(&it.1).unwrap());
     move || files.iter().for_each(|it| fs::write(&it.1, &it.0).unwrap())

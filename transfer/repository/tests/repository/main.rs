@@ -17,6 +17,7 @@ mod marks;
 mod opening;
 mod pruning;
 mod restores;
+mod rosters;
 mod sets;
 mod site;
 mod stores;
