@@ -1,4 +1,4 @@
-//! Backups with a real S3 server and stock restic: their [`uses`], under [`faults`], in the [`absence`] of files or volumes, with [`keeping`] rules, with a client's [`files`], in many [`rounds`], and after a [`total_loss`].
+//! Backups with a real S3 server and stock restic: their [`uses`], under [`faults`], in the [`absence`] of files or volumes, with [`keeping`] rules, with a client's [`files`], in many [`rounds`], after a [`total_loss`], and during an [`upgrade`].
 
 mod absence;
 mod faults;
@@ -7,6 +7,7 @@ mod keeping;
 mod rounds;
 pub mod store;
 mod total_loss;
+mod upgrade;
 mod uses;
 
 /// The metrics that only a cluster with backups has.

@@ -110,6 +110,7 @@ impl Catalog {
         self.level = to;
         if reaches_fourth {
             self.doubt_copies_set_back();
+            self.doubt_earlier_marks();
         }
         // Whoever has said nothing is off, or never was on.
         for (id, node) in &mut self.nodes {

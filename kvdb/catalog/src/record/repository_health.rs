@@ -26,11 +26,14 @@ pub struct RepositoryHealth {
 impl RepositoryHealth {
     /// Further marks are dropped, so checks then read all data.
     pub const UNWRITTEN_MARKS_MAX: usize = 1024;
+    /// Stands for the marks of the damage that was found below level 4, where the catalog keeps none.
+    pub const EARLIER_MARKS: &str = "earlier";
 
     /// Whether marks may have been dropped.
     #[must_use]
     pub fn may_lack_marks(&self) -> bool {
         self.unwritten_marks.len() >= Self::UNWRITTEN_MARKS_MAX
+            || self.unwritten_marks.contains(Self::EARLIER_MARKS)
     }
 }
 

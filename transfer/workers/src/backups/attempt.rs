@@ -182,9 +182,14 @@ impl Worker {
             BTreeSet::from_iter(added.cloned()),
             BTreeSet::from_iter(removed.cloned()),
         );
-        if self.own.kvdb.catalog().level >= Level::FOURTH
-            && !(added.is_empty() && removed.is_empty())
-        {
+        let catalog = self.own.kvdb.catalog();
+        if catalog.level < Level::FOURTH {
+            // This level keeps only a check's verdict.
+            let record = catalog.repositories.get(&self.repository);
+            if !added.is_empty() && record.is_some_and(|it| it.damage().is_none()) {
+                self.begin_full_check().await;
+            }
+        } else if !(added.is_empty() && removed.is_empty()) {
             let command = RepositoryCommand::NoteUnwrittenMarks {
                 job: self.job.0,
                 added,
@@ -192,6 +197,22 @@ impl Worker {
             };
             // The catalog never refuses it at this level.
             let _ = self.commit(Command::Repository(Box::new(command))).await;
+        }
+    }
+
+    async fn begin_full_check(&self) {
+        let command = RepositoryCommand::Begin {
+            name: self.repository.clone(),
+            task: RepositoryTask::Check {
+                read_per_mille: 1000,
+            },
+        };
+        if let Err(why) = self.commit(Command::Repository(Box::new(command))).await {
+            tracing::warn!(
+                repository = self.repository,
+                why,
+                "can't begin the check of a damaged repository"
+            );
         }
     }
 

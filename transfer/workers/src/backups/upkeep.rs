@@ -24,6 +24,9 @@ pub async fn check(
     findings: &mut TaskFindings,
 ) -> Result<TaskResult, Error> {
     attempt.limit(attempt.known.settings.bytes_per_second_max);
+    // The store may have refused the marks of that damage, and a sample would then miss it.
+    let may_lack_marks = attempt.catalog.level < Level::FOURTH && attempt.known.damage().is_some();
+    let read_per_mille = if may_lack_marks { 1000 } else { read_per_mille };
     let mut report = attempt
         .repository
         .check(read_per_mille.into(), &attempt.meter)

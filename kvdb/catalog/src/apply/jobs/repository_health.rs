@@ -109,6 +109,16 @@ impl Catalog {
         self.note_suspicion(&name, &format!("job {job}"), damage, at_ms)
     }
 
+    /// The level has risen to 4. The next check of each damaged repository reads all data.
+    pub(in crate::apply) fn doubt_earlier_marks(&mut self) {
+        for (name, record) in self.repositories.clone() {
+            if record.damage().is_some() {
+                let mark = RepositoryHealth::EARLIER_MARKS.to_owned();
+                self.edit_health(&name, |it| _ = it.unwritten_marks.insert(mark));
+            }
+        }
+    }
+
     pub(in crate::apply) fn note_unwritten_marks(
         &mut self,
         job: JobId,
@@ -128,7 +138,7 @@ impl Catalog {
                 }
             }
             for mark in added.iter().filter(|it| it.len() <= MARK_BYTES_MAX) {
-                if !health.may_lack_marks() {
+                if health.unwritten_marks.len() < RepositoryHealth::UNWRITTEN_MARKS_MAX {
                     health.unwritten_marks.insert(mark.clone());
                 }
             }

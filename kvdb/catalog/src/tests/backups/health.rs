@@ -181,3 +181,21 @@ fn only_a_check_of_all_data_ends_an_overflow_of_unwritten_marks() {
     cluster.done(note(next, [].into(), marks()));
     assert!(cluster.health().unwritten_marks.is_empty());
 }
+
+#[test]
+fn the_first_check_at_level_4_reads_all_data_if_one_before_has_found_damage() {
+    for (damage, read_per_mille) in [(None, 0), (Some("a bad pack".to_owned()), 1000)] {
+        let mut cluster = Cluster::with_repository();
+        cluster.catalog.repositories[NAME].checked =
+            Some(crate::RepositoryCheck { at_ms: 1, damage });
+        let (to, mut reports) = (Level::FOURTH, crate::tests::levels::reports());
+        reports.values_mut().for_each(|it| it.terms.newest = to);
+        cluster.done(Command::Cluster(crate::ClusterCommand::RaiseLevel {
+            to,
+            reports,
+        }));
+        let check = cluster.checking();
+        let job = cluster.catalog.jobs.get(check).unwrap().repository_job();
+        assert_eq!(job.unwrap().task, RepositoryTask::Check { read_per_mille });
+    }
+}
