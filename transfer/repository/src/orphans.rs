@@ -7,11 +7,11 @@ use crate::index::{Index, Place};
 use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::repository::Repository;
-use crate::roster::TreePrefix;
+use crate::roster::{self, Expected};
 use crate::snapshot::OWN_FOLDER;
 use crate::task::blocking;
 use crate::tree::reader::{self, Walk};
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 const DELETED: &str = "isthmus/deleted";
@@ -45,7 +45,7 @@ impl Repository {
         Ok(trees)
     }
 
-    /// The orphans among the trees that `walk` has not been given. Its waiting trees are roots.
+    /// The orphans among the trees that `walk` has not been given, and the rosters in those trees. Its waiting trees are roots.
     ///
     /// An unreadable tree may be a root too, unless known roots in its pack explain it: each has one folder beside it.
     pub(crate) async fn orphans(
@@ -53,7 +53,7 @@ impl Repository {
         index: &Arc<Index>,
         mut walk: Walk,
         meter: &Meter,
-    ) -> Result<Vec<Id>, Error> {
+    ) -> Result<(Vec<Id>, Vec<Id>), Error> {
         walk.add(&self.deleted_trees().await?)?;
         // For each pack: its unknown trees, less its known roots.
         let mut unexplained = HashMap::<_, i64>::new();
@@ -70,19 +70,22 @@ impl Repository {
         let all = Arc::clone(index);
         let mut walk =
             blocking(move || all.for_each_tree(|id| walk.add(&[id])).map(|()| walk)).await?;
-        let (mut orphans, mut unreadable) = (Vec::new(), Vec::new());
+        let (mut orphans, mut rosters, mut unreadable) = (Vec::new(), Vec::new(), Vec::new());
         while let Some(id) = walk.pop() {
             let places = count(id, 1)?;
             match reader::read(self, index, id, meter).await {
                 Ok(tree) if tree.folder(OWN_FOLDER).is_some() => orphans.push(id),
-                Ok(_) => {}
+                Ok(tree) => {
+                    let roster = tree.file(roster::FILE_NAME).filter(|it| it.len() == 1);
+                    rosters.extend(roster.map(|it| it.get(0)).transpose()?);
+                }
                 Err(Error::Unreadable { .. }) => unreadable.push((id, places)),
                 Err(error) => return Err(error),
             }
         }
         unreadable.retain(|(_, places)| places.iter().all(|it| unexplained[&it.pack_number] > 0));
         orphans.extend(unreadable.iter().map(|it| it.0));
-        Ok(orphans)
+        Ok((orphans, rosters))
     }
 
     /// The paths of the records whose trees are in none of the `kept` packs, and not `expected` by any roster.
@@ -90,13 +93,11 @@ impl Repository {
         &self,
         index: &Index,
         kept: &HashSet<Id>,
-        expected: &BTreeSet<TreePrefix>,
+        expected: &Expected,
     ) -> Result<Vec<String>, Error> {
         let (mut paths, is_kept) = (Vec::new(), |it: &Place| kept.contains(&it.pack.id));
         for tree in self.deleted_trees().await? {
-            if !expected.contains(&TreePrefix::of(tree))
-                && !index.places(tree, Kind::Tree)?.iter().any(is_kept)
-            {
+            if !expected.has(tree) && !index.places(tree, Kind::Tree)?.iter().any(is_kept) {
                 paths.push(format!("{DELETED}/{tree}"));
             }
         }

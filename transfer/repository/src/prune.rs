@@ -150,14 +150,10 @@ impl Run<'_> {
         .await?;
         let marks = index.marked.iter().filter(|id| !kept.contains(id));
         let mut leftovers = Vec::from_iter(marks.map(|id| (format!("{DAMAGED}/{id}"), 0)));
-        let mut records = self
+        let records = self
             .repository
             .needless_deletion_records(&index, &kept, &expected)
             .await?;
-        // A missing backup may return with a roster that names any of them.
-        if report.spared_backups + report.held_packs > 0 {
-            records.clear();
-        }
         let paths = records.into_iter().chain(needless_lists);
         leftovers.extend(paths.map(|it| (it, 0)));
         let now_ms = self.lock.confirm().await?;

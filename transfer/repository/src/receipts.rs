@@ -6,12 +6,11 @@ use crate::id::Id;
 use crate::index::Index;
 use crate::meter::Meter;
 use crate::repository::Repository;
-use crate::roster::TreePrefix;
+use crate::roster::Expected;
 use crate::snapshot;
 use crate::tree::reader::Walk;
 use isthmus_mutation::Mutation;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(crate) const FOLDER: &str = "isthmus/receipts";
@@ -87,12 +86,14 @@ impl Repository {
             self.give_up(&id.to_string(), None, None, true).await?;
         }
         let (mut walk, backups) = (Walk::default(), self.read_backups("").await?.0);
-        let mut known = Vec::from_iter(backups.iter().map(|it| it.tree));
-        walk.add(&known)?;
-        let mut trees = self.orphans(&index, walk, meter).await?;
-        known.extend(&trees);
-        let expected = self.expected_backups(&index, &backups).await?;
-        trees.extend(self.unaccounted(expected, known).await?);
+        let roots = Vec::from_iter(backups.iter().map(|it| it.tree));
+        walk.add(&roots)?;
+        let (mut trees, rosters) = self.orphans(&index, walk, meter).await?;
+        let mut expected = self.expected_backups(&index, &backups, roots).await?;
+        trees.extend(
+            self.unaccounted(&index, &mut expected, &rosters, &trees)
+                .await?,
+        );
         for &tree in &trees {
             self.record_deletion(tree, None).await?;
         }
@@ -126,14 +127,13 @@ impl Repository {
         self.store.delete(&path).await
     }
 
-    /// The backups that are not `present`, and are still spared. `walk` has seen the trees of those that are, and `expected`
-    /// lacks them. It needs the exclusive lock.
+    /// The backups that are not `present`, and are still spared. `walk` has seen the trees of those that are. It needs the exclusive lock.
     pub(crate) async fn absent_backups(
         &self,
         index: &Arc<Index>,
         present: &[Id],
         mut walk: Walk,
-        expected: BTreeSet<TreePrefix>,
+        expected: &mut Expected,
         now_ms: i64,
         meter: &Meter,
     ) -> Result<Vec<Absent>, Error> {
@@ -155,10 +155,10 @@ impl Repository {
                 });
             }
         }
-        let orphans = self.orphans(index, walk, meter).await?;
+        let (orphans, rosters) = self.orphans(index, walk, meter).await?;
         absent.extend(orphans.iter().map(|it| Absent::without_receipt(*it, true)));
         let known = Vec::from_iter(absent.iter().map(|it| it.tree));
-        let others = self.unaccounted(expected, known).await?;
+        let others = self.unaccounted(index, expected, &rosters, &known).await?;
         absent.extend(others.iter().map(|it| Absent::without_receipt(*it, false)));
         absent.sort_unstable_by_key(|it| it.name);
         self.without_expired(absent, now_ms).await

@@ -19,18 +19,32 @@ const READS_MAX: usize = 32;
 
 /// The first 32 bits of a backup's root tree. A collision can only hide a missing backup from the rosters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct TreePrefix(u32);
+struct TreePrefix(u32);
 
 impl TreePrefix {
-    pub fn of(Id([a, b, c, d, ..]): Id) -> Self {
+    fn of(Id([a, b, c, d, ..]): Id) -> Self {
         Self(u32::from_be_bytes([a, b, c, d]))
     }
 
     /// Stands for the tree in records. No pack has it.
-    pub fn padded(self) -> Id {
+    fn padded(self) -> Id {
         let mut id = [0; 32];
         id[..4].copy_from_slice(&self.0.to_be_bytes());
         Id(id)
+    }
+}
+
+/// The backups that rosters and deletion records name.
+#[derive(Default)]
+pub(crate) struct Expected {
+    trees: BTreeSet<TreePrefix>,
+    /// Those of the snapshots that are present.
+    roots: Vec<Id>,
+}
+
+impl Expected {
+    pub fn has(&self, tree: Id) -> bool {
+        self.trees.contains(&TreePrefix::of(tree))
     }
 }
 
@@ -51,7 +65,8 @@ impl Repository {
     ) -> Result<Bytes, Error> {
         let with_roster = backups.iter().filter(|it| it.manifest.roster.is_some());
         let last = with_roster.max_by_key(|it| it.manifest.backup.begun_ms);
-        let mut trees = self.read_rosters(index, last).await?;
+        let last = last.and_then(|it| it.manifest.roster);
+        let mut trees = self.read_rosters(index, last.as_slice()).await?.0;
         // Version 0.3 records no deletions, so its backups are left out until a check gives them receipts.
         let has_receipt = |it: &&Stored| {
             Id::parse(&it.manifest.backup.id).is_some_and(|id| receipts.binary_search(&id).is_ok())
@@ -68,44 +83,55 @@ impl Repository {
         Ok(serde_json::json!(roster).to_string().into())
     }
 
-    /// The backups that the rosters of these ones name, and those that have replaced deleted ones.
+    /// What the `backups` that are present say of the others. `roots` are those of all snapshots.
     pub(crate) async fn expected_backups(
         &self,
         index: &Index,
         backups: &[Stored],
-    ) -> Result<BTreeSet<TreePrefix>, Error> {
-        let mut trees = self.read_rosters(index, backups).await?;
-        trees.extend(self.replacements().await?.into_iter().map(TreePrefix::of));
-        Ok(trees)
+        roots: Vec<Id>,
+    ) -> Result<Expected, Error> {
+        let ids = Vec::from_iter(backups.iter().filter_map(|it| it.manifest.roster));
+        let (mut trees, unreadable) = self.read_rosters(index, &ids).await?;
+        // An unreadable roster may name any backup, so it counts as a missing one.
+        let others = self.replacements().await?.into_iter().chain(unreadable);
+        trees.extend(others.map(TreePrefix::of));
+        Ok(Expected { trees, roots })
     }
 
-    /// Those of the `expected` backups that are neither `known` nor deleted.
+    /// Adds the `rosters` of deleted and missing backups, which may be the only ones with a name. Returns the expected backups that are
+    /// neither present, nor `known` to be missing, nor deleted.
     pub(crate) async fn unaccounted(
         &self,
-        mut expected: BTreeSet<TreePrefix>,
-        known: Vec<Id>,
+        index: &Index,
+        expected: &mut Expected,
+        rosters: &[Id],
+        known: &[Id],
     ) -> Result<Vec<Id>, Error> {
-        for tree in self.deleted_trees().await?.into_iter().chain(known) {
-            expected.remove(&TreePrefix::of(tree));
+        expected
+            .trees
+            .extend(self.read_rosters(index, rosters).await?.0);
+        let (mut trees, deleted) = (expected.trees.clone(), self.deleted_trees().await?);
+        for tree in [&expected.roots, known, &deleted].into_iter().flatten() {
+            trees.remove(&TreePrefix::of(*tree));
         }
-        Ok(expected.into_iter().map(TreePrefix::padded).collect())
+        Ok(trees.into_iter().map(TreePrefix::padded).collect())
     }
 
-    /// A damaged roster is skipped. The index notes its pack.
-    async fn read_rosters<'a>(
+    /// The names in these blobs, and the blobs that can't be read.
+    async fn read_rosters(
         &self,
         index: &Index,
-        backups: impl IntoIterator<Item = &'a Stored>,
-    ) -> Result<BTreeSet<TreePrefix>, Error> {
-        let ids = Vec::from_iter(backups.into_iter().filter_map(|it| it.manifest.roster));
-        let mut trees = BTreeSet::new();
+        ids: &[Id],
+    ) -> Result<(BTreeSet<TreePrefix>, Vec<Id>), Error> {
+        let (mut trees, mut unreadable) = (BTreeSet::new(), Vec::new());
         for ids in ids.chunks(READS_MAX) {
             let fetched = fetch(self, index, ids.to_vec(), MANIFEST_BYTES_MAX as u64).await?;
+            unreadable.extend(ids.iter().filter(|it| !fetched.blobs.contains_key(it)));
             let parse = |json: &Bytes| serde_json::from_slice::<Roster>(json).ok();
             let rosters = fetched.blobs.values().filter_map(parse);
             let own = rosters.filter(|it| it.repository == self.id());
             trees.extend(own.flat_map(|it| it.trees));
         }
-        Ok(trees)
+        Ok((trees, unreadable))
     }
 }

@@ -7,7 +7,7 @@ use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::receipts::Absent;
 use crate::repository::Repository;
-use crate::roster::TreePrefix;
+use crate::roster::Expected;
 use crate::snapshot;
 use crate::strays::StrayList;
 use crate::task::blocking;
@@ -52,8 +52,7 @@ pub(super) struct Usage {
     pub held: HashSet<Id>,
     /// The paths of the lists of strays that hold nothing.
     pub needless_lists: Vec<String>,
-    /// The backups that the rosters name.
-    pub expected: BTreeSet<TreePrefix>,
+    pub expected: Expected,
 }
 
 impl Usage {
@@ -71,7 +70,7 @@ impl Usage {
             is_uncertain: false,
             held: HashSet::new(),
             needless_lists: Vec::new(),
-            expected: BTreeSet::new(),
+            expected: Expected::default(),
         };
         let (mut walk, present) = (
             Walk::default(),
@@ -89,12 +88,14 @@ impl Usage {
             .walk(repository, index, &mut walk, Roots::Present, meter)
             .await?;
         let backups = repository.read_backups("").await?.0;
-        usage.expected = repository.expected_backups(index, &backups).await?;
+        usage.expected = repository
+            .expected_backups(index, &backups, Vec::from_iter(roots.clone()))
+            .await?;
         drop(backups);
         if !index.reader.bad_packs().is_empty() {
             index.report_damage(repository, meter).await?;
         }
-        let expected = &usage.expected - &roots.iter().copied().map(TreePrefix::of).collect();
+        let expected = &mut usage.expected;
         let absent = repository
             .absent_backups(index, &present, take(&mut walk), expected, now_ms, meter)
             .await?;

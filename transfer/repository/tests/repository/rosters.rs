@@ -130,3 +130,49 @@ async fn a_backup_that_an_earlier_version_made_and_pruned_postpones_no_prune() {
     site.restic(&format!("forget --prune {}", first.id));
     assert!(!prune(&repository).await.unwrap().is_postponed);
 }
+
+#[tokio::test]
+async fn the_roster_of_a_deleted_or_missing_backup_still_counts() {
+    for is_deleted in [true, false] {
+        let site = Site::folder();
+        let repository = site.create().await;
+        let (backup, files, disk) = sharing(&site, &repository).await;
+        let (witness, _) = add(&site, &repository, 3).await;
+        let put_back = hide(files);
+        if is_deleted {
+            forget(&repository, &witness).await;
+        } else {
+            fs::remove_file(site.root.join("snapshots").join(witness.id)).unwrap();
+        }
+        add(&site, &repository, 4).await;
+        assert!(prune(&repository).await.unwrap().is_postponed);
+        put_back();
+        assert_restores(&repository, &backup, &disk.data).await;
+    }
+}
+
+#[tokio::test]
+async fn a_prune_waits_for_a_damaged_roster_until_it_is_repaired_or_given_up() {
+    for is_repaired in [true, false] {
+        let site = Site::folder();
+        let repository = site.create().await;
+        let (first, _) = add(&site, &repository, 1).await;
+        let (_, mut files) = add(&site, &repository, 2).await;
+        forget(&repository, &first).await;
+        // The smallest pack has the roster, and then the manifest.
+        files.retain(|it| it.starts_with(site.root.join("data")));
+        files.sort_by_key(|it| it.metadata().unwrap().len());
+        let sound = fs::read(&files[0]).unwrap();
+        corrupt(&files[0], 20);
+        let meter = Meter::default();
+        assert!(repository.prune(&meter).await.unwrap().is_postponed);
+        assert!(meter.damage().is_some());
+        if is_repaired {
+            fs::write(&files[0], sound).unwrap();
+            assert!(check(&repository, 1000).await.is_ok());
+        } else {
+            repository.forget_missing(&meter).await.unwrap();
+        }
+        assert!(!prune(&repository).await.unwrap().is_postponed);
+    }
+}
