@@ -8,6 +8,8 @@ use isthmus_catalog::{
     Catalog, Destination, DomainRole, ExportJob, IntakePlan, IntakeSource, Level, PlannedVolume,
     Provenance,
 };
+use isthmus_control::schedules::calendar::parse_run_name;
+use isthmus_control::time::SKEW_MS;
 use isthmus_engine::{BLOCK_BYTES, NodeId, SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use isthmus_transfer::SnapshotIdentity;
@@ -73,7 +75,7 @@ pub fn export(
     ))
 }
 
-/// How the stream with this header is imported as the volume `name` through `node`, and notes on the settings that are dropped.
+/// How the stream with this header is imported as the volume `name` through `node`, and notes on dropped settings or an uncertain base.
 ///
 /// # Errors
 /// The name is taken and the stream is a full one, or the volume lacks the stream's base.
@@ -97,7 +99,10 @@ pub fn import(
             "export the snapshot again",
         ));
     }
-    let (destination, notes) = match (catalog.volumes.named(name), &header.base) {
+    let found = catalog.volumes.named(name);
+    let copy =
+        (found.zip(header.base.as_ref())).and_then(|(it, base)| copy_of(catalog, it.0, base));
+    let (destination, notes) = match (found, &header.base) {
         (None, None) => {
             let (new, notes) = descriptions::new_volume(catalog, name, &header.volume);
             (Destination::New(new), notes)
@@ -114,8 +119,15 @@ pub fn import(
             return Err(refuse(why, "import into a new volume"));
         }
         (Some((id, _)), None) => (Destination::Existing(id), Vec::new()),
-        (Some((id, _)), Some(base)) if copy_of(catalog, id, base).is_some() => {
-            (Destination::Existing(id), Vec::new())
+        (Some((id, _)), Some(base)) if copy.is_some() => {
+            let ours = copy.and_then(|it| taken_ms(catalog, it, id));
+            let doubt = ours.zip(base.taken_ms).is_none().then(|| {
+                format!(
+                    "snapshot {:.63}, the stream's base, is matched by its number and name only, because clusters below level 4 record no times. If its cluster was rolled back since, import a full stream",
+                    base.name.escape_debug().to_string()
+                )
+            });
+            (Destination::Existing(id), Vec::from_iter(doubt))
         }
         (found, Some(base)) => {
             let lack = if found.is_some() {
@@ -154,14 +166,34 @@ pub fn import(
 pub fn copy_of(catalog: &Catalog, volume: VolumeId, point: &Point) -> Option<SnapshotId> {
     let wanted = provenance(point);
     let ready = (catalog.snapshots.of(volume)).filter(|(_, it)| it.is_ready() && !it.is_deleted);
-    let is_as_old = |id| {
-        taken_ms(catalog, id, volume)
-            .zip(point.taken_ms)
-            .is_none_or(|(ours, theirs)| ours == theirs)
-            || Mutation::MatchBasesByNumber.is_on()
+    // A cluster that was rolled back uses its numbers again.
+    let is_same = |id| match taken_ms(catalog, id, volume).zip(point.taken_ms) {
+        _ if Mutation::MatchBasesByNumber.is_on() => true,
+        Some((ours, theirs)) => ours == theirs,
+        None => may_be_copies(&catalog.snapshot_name(id), &point.name),
     };
     (ready.map(|(id, _)| id))
-        .rfind(|id| catalog.provenance(*id, volume).is_same_image(&wanted) && is_as_old(*id))
+        .rfind(|id| catalog.provenance(*id, volume).is_same_image(&wanted) && is_same(*id))
+}
+
+/// Whether a snapshot and its copy can have these names. Each end of a protection names a point by its own reading of the time.
+fn may_be_copies(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(stem);
+    match parse_run_name(one).zip(parse_run_name(other)) {
+        Some((one, other)) => one.0 == other.0 && one.1.abs_diff(other.1) <= SKEW_MS,
+        None => one == other,
+    }
+}
+
+/// What a snapshot's name shares with those of its copies. A name that is taken is cut to 52 characters, and gets a number.
+fn stem(name: &str) -> &str {
+    let mut stem = name.get(..52).unwrap_or(name);
+    while let Some((rest, number)) = stem.rsplit_once('-')
+        && number.bytes().all(|it| it.is_ascii_digit())
+    {
+        stem = rest;
+    }
+    stem
 }
 
 /// See [`Point::taken_ms`]. Below level 4 it is left out, so that all nodes send the same header.

@@ -68,6 +68,8 @@ pub enum Flaw {
 pub struct Arrival {
     /// When its point was cut, by this cluster's clock.
     pub cut_ms: u64,
+    /// The [`crate::SnapshotRecord::original_ms`] of its snapshot, if the source has sent it.
+    pub original_ms: Option<u64>,
     /// Each volume's identity, if the source has sent it, and its settings. By the names at the source.
     pub volumes: BTreeMap<String, (Option<VolumeIdentity>, CopySettings)>,
 }

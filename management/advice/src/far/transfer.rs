@@ -106,8 +106,13 @@ pub fn plan(
     let cut_ms = measured_ms
         .filter(|it| it.abs_diff(point.at_ms) > EQUAL_WITHIN_MS)
         .unwrap_or(point.at_ms.min(asked_ms));
+    let arrival = Arrival {
+        cut_ms,
+        original_ms: manifest.volumes.first().and_then(|it| it.snapshot.taken_ms),
+        volumes,
+    };
     match has_details {
-        true => ProtectionCommand::ReceiveInDetail(plan, Arrival { cut_ms, volumes }),
+        true => ProtectionCommand::ReceiveInDetail(plan, arrival),
         false => ProtectionCommand::Receive { plan, labels },
     }
 }

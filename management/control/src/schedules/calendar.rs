@@ -141,6 +141,15 @@ pub fn run_name(schedule: &str, due_ms: u64) -> String {
     format!("{schedule}-{}z", time.strftime("%Y%m%d-%H%M%S"))
 }
 
+/// The schedule and the time in a [`run_name`].
+#[must_use]
+pub fn parse_run_name(name: &str) -> Option<(&str, u64)> {
+    let (schedule, time) = name.split_at_checked(name.len().checked_sub(17)?)?;
+    let time = jiff::civil::DateTime::strptime("-%Y%m%d-%H%M%Sz", time).ok()?;
+    let time = TimeZone::UTC.to_timestamp(time).ok()?;
+    Some((schedule, time.as_millisecond().try_into().ok()?))
+}
+
 fn instant(at_ms: u64) -> Option<Timestamp> {
     Timestamp::from_second(i64::try_from(at_ms / 1000).ok()?).ok()
 }

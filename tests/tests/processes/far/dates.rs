@@ -100,15 +100,33 @@ fn a_schedule_keeps_a_copy_without_points_from_dating_its_other_volumes() {
     );
 }
 
+fn time_in_stream(cluster: &tests::cluster::Cluster, snapshot: &str) -> String {
+    let stream = export(cluster, &format!("{snapshot} --volume demo"));
+    let text = String::from_utf8_lossy(&stream);
+    let (_, rest) = text.split_once(r#""taken_ms":"#).unwrap();
+    String::from_iter(rest.chars().take_while(char::is_ascii_digit))
+}
+
+#[test]
+fn the_streams_of_a_point_have_the_same_time_at_both_ends() {
+    let (pair, _store) = receiver();
+    let number = until(&pair.far, |_| true).far_point.unwrap().number;
+    let [near, far] = [&pair.near, &pair.far].map(|end| {
+        let mut points = until(end, |_| true).points.into_iter();
+        time_in_stream(
+            end,
+            &points.find(|it| it.number == number).unwrap().snapshot,
+        )
+    });
+    assert_eq!(near, far);
+}
+
 #[test]
 fn streams_tell_snapshots_of_equally_old_data_apart_by_time() {
     let (pair, _store) = receiver();
     let [first, second] = ["first", "second"].map(|name| {
         run(&pair.far, &format!("create snapshot {name} --volume demo"));
-        let stream = export(&pair.far, &format!("{name} --volume demo"));
-        let text = String::from_utf8_lossy(&stream);
-        let (_, rest) = text.split_once(r#""taken_ms":"#).unwrap();
-        String::from_iter(rest.chars().take_while(char::is_ascii_digit))
+        time_in_stream(&pair.far, name)
     });
     assert!(first < second, "{first:?}, {second:?}");
 }

@@ -66,6 +66,8 @@ fn a_new_cluster_restores_its_backups_and_imports_its_streams() {
             .output()
             .unwrap();
         assert!(output.status.success(), "{output:?}");
+        let warns = String::from_utf8_lossy(&output.stderr).contains("was rolled back");
+        assert_eq!(warns, name == "changes.stream", "{output:?}");
         content::check(&cluster, "imported", version);
     }
 }

@@ -53,6 +53,8 @@ impl Catalog {
                 it.created_ms = it.created_ms.min(arrival.cut_ms)
             });
         }
+        self.snapshots
+            .edit(snapshot, |it| it.original_ms = arrival.original_ms);
         for (&id, part) in &intake.volumes {
             let Some((identity, settings)) = arrival.volumes.remove(&part.name_in_source) else {
                 continue;

@@ -286,3 +286,39 @@ fn a_replica_gets_time_to_cut_the_snapshot_before_a_transfer_although_its_data_i
     facts.now_ms += HOUR_MS;
     assert!(missing_snapshot(&facts, NODE, DB).is_some());
 }
+
+#[test]
+fn a_base_without_a_time_is_matched_by_its_name_with_a_warning() {
+    let mut catalog = upgraded_receiver();
+    let import = |catalog: &Catalog, name: &str, taken_ms| {
+        let mut base = isthmus_transfer::stream::Point {
+            name: name.to_owned(),
+            volume_id: ORIGINAL,
+            taken_ms,
+            ..Default::default()
+        };
+        (base.identity.cluster_id, base.identity.snapshot_id) = (PEER_ID, 18);
+        let header = Header {
+            base: Some(base),
+            ..Header::default()
+        };
+        let (node, name) = (isthmus_engine::NodeId(1), &catalog.volumes[&DB].name);
+        let planned = isthmus_advice::streams::import(catalog, node, name, &header, (false, false));
+        planned.ok().map(|it| it.1.len())
+    };
+    for taken_ms in [None, Some(NOW_MS)] {
+        assert_eq!(import(&catalog, "shop", taken_ms), Some(1));
+        assert_eq!(import(&catalog, "shop-18-2", taken_ms), Some(1));
+        assert_eq!(import(&catalog, "after-the-rollback", taken_ms), None);
+    }
+    let mut dated = catalog.snapshots[&SnapshotId(18)].clone();
+    dated.name = "shop-20270131-235959z".to_owned();
+    catalog.snapshots.insert(SnapshotId(19), dated.clone());
+    assert_eq!(import(&catalog, "shop-20270201-000000z", None), Some(1));
+    assert_eq!(import(&catalog, "shop-20270201-010000z", None), None);
+
+    (dated.name, dated.original_ms) = ("dated".to_owned(), Some(NOW_MS));
+    catalog.snapshots.insert(SnapshotId(20), dated);
+    assert_eq!(import(&catalog, "another-name", Some(NOW_MS)), Some(0));
+    assert_eq!(import(&catalog, "shop", None), Some(1));
+}
