@@ -185,7 +185,7 @@ fn may_be_copies(one: &str, other: &str) -> bool {
     }
 }
 
-/// What a snapshot's name shares with those of its copies. A name that is taken is cut to 52 characters, and gets a number.
+/// The part of a snapshot's name that every copy keeps. A copy whose name is taken gets the first 52 characters and a number.
 fn stem(name: &str) -> &str {
     let mut stem = name.get(..52).unwrap_or(name);
     while let Some((rest, number)) = stem.rsplit_once('-')

@@ -38,7 +38,7 @@ impl TreePrefix {
 #[derive(Default)]
 pub(crate) struct Expected {
     trees: BTreeSet<TreePrefix>,
-    /// Those of the snapshots that are present.
+    /// The root trees of the snapshots that are present.
     roots: Vec<Id>,
 }
 
@@ -83,7 +83,7 @@ impl Repository {
         Ok(serde_json::json!(roster).to_string().into())
     }
 
-    /// What the `backups` that are present say of the others. `roots` are those of all snapshots.
+    /// The backups that the rosters of `backups` and the deletion records name. `roots` are the root trees of all present snapshots.
     pub(crate) async fn expected_backups(
         &self,
         index: &Index,
