@@ -186,7 +186,8 @@ pub struct PruneRepository {
 
 impl PruneRepository {
     /// Begins the summary of a job that had to keep everything.
-    pub const POSTPONED: &str = "deleted nothing, because a missing backup may need any data";
+    pub const POSTPONED: &str =
+        "deleted nothing, because a missing or damaged backup may need any data";
 }
 
 /// Makes this cluster the writer of a backup set.

@@ -75,10 +75,7 @@ impl Repository {
             let places = count(id, 1)?;
             match reader::read(self, index, id, meter).await {
                 Ok(tree) if tree.folder(OWN_FOLDER).is_some() => orphans.push(id),
-                Ok(tree) => {
-                    let roster = tree.file(roster::FILE_NAME).filter(|it| it.len() == 1);
-                    rosters.extend(roster.map(|it| it.get(0)).transpose()?);
-                }
+                Ok(tree) => rosters.extend(roster::id_in(&tree)?),
                 Err(Error::Unreadable { .. }) => unreadable.push((id, places)),
                 Err(error) => return Err(error),
             }

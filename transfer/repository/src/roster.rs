@@ -7,6 +7,7 @@ use crate::id::Id;
 use crate::index::Index;
 use crate::repository::Repository;
 use crate::snapshot::{MANIFEST_BYTES_MAX, Stored};
+use crate::tree::Tree;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -53,6 +54,12 @@ struct Roster {
     /// `restic copy` may take a backup to a repository that never had the others.
     repository: String,
     trees: Vec<TreePrefix>,
+}
+
+/// The roster's blob, if `tree` is a backup's own folder.
+pub(crate) fn id_in(tree: &Tree) -> Result<Option<Id>, Error> {
+    let blobs = tree.file(FILE_NAME).filter(|it| it.len() == 1);
+    blobs.map(|it| it.get(0)).transpose()
 }
 
 impl Repository {
@@ -115,6 +122,10 @@ impl Repository {
             trees.remove(&TreePrefix::of(*tree));
         }
         Ok(trees.into_iter().map(TreePrefix::padded).collect())
+    }
+
+    pub(crate) async fn can_read_roster(&self, index: &Index, id: Id) -> Result<bool, Error> {
+        Ok(self.read_rosters(index, &[id]).await?.1.is_empty())
     }
 
     /// The names in these blobs, and the blobs that can't be read.

@@ -7,7 +7,7 @@ use crate::meter::Meter;
 use crate::pack::Kind;
 use crate::receipts::Absent;
 use crate::repository::Repository;
-use crate::roster::Expected;
+use crate::roster::{self, Expected};
 use crate::snapshot;
 use crate::strays::StrayList;
 use crate::task::blocking;
@@ -33,7 +33,7 @@ enum Roots {
     Present,
     /// `restic prune` may have taken any part of these.
     Missing,
-    /// Version 0.3 may have deleted these, and pruned a part of them. So a tree that the index lacks postpones nothing.
+    /// Version 0.3 may have deleted these, and pruned a part of them. So a blob that the index lacks postpones nothing.
     Orphans,
 }
 
@@ -46,7 +46,7 @@ pub(super) struct Usage {
     pub spares: BTreeSet<(u32, u32)>,
     /// The backups that are missing, and whose data counts as used.
     pub spared_backups: u64,
-    /// Whether a missing backup's tree is missing or unreadable, so that any blob may be used.
+    /// Whether a missing backup's tree or roster is missing or unreadable, so that any blob may be used.
     pub is_uncertain: bool,
     /// The strays with unused data that count as fully used.
     pub held: HashSet<Id>,
@@ -205,6 +205,13 @@ impl Usage {
                 }
                 tree => tree?,
             };
+            if kind != Roots::Present
+                && let Some(roster) = roster::id_in(&tree)?
+                && !repository.can_read_roster(index, roster).await?
+            {
+                self.is_uncertain |=
+                    kind == Roots::Missing || !index.places(roster, Kind::Data)?.is_empty();
+            }
             let index = index.clone();
             walk.add(&tree.subtrees)?;
             let marked = blocking(move || {

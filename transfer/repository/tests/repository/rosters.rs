@@ -176,3 +176,30 @@ async fn a_prune_waits_for_a_damaged_roster_until_it_is_repaired_or_given_up() {
         assert!(!prune(&repository).await.unwrap().is_postponed);
     }
 }
+
+#[tokio::test]
+async fn a_prune_waits_for_the_lost_roster_of_a_missing_backup() {
+    for (has_receipt, is_damaged) in [(true, true), (true, false), (false, true), (false, false)] {
+        let site = Site::folder();
+        let repository = site.create().await;
+        let (backup, files, disk) = sharing(&site, &repository).await;
+        let (witness, mut packs) = add(&site, &repository, 3).await;
+        let put_back = hide(files);
+        fs::remove_file(site.root.join("snapshots").join(&witness.id)).unwrap();
+        if !has_receipt {
+            fs::remove_file(site.root.join("isthmus/receipts").join(&witness.id)).unwrap();
+        }
+        packs.retain(|it| it.starts_with(site.root.join("data")));
+        packs.sort_by_key(|it| it.metadata().unwrap().len());
+        match is_damaged {
+            true => corrupt(&packs[0], 20),
+            false => fs::remove_file(&packs[0]).unwrap(),
+        }
+        let meter = Meter::default();
+        assert!(repository.prune(&meter).await.unwrap().is_postponed);
+        put_back();
+        assert_restores(&repository, &backup, &disk.data).await;
+        repository.forget_missing(&meter).await.unwrap();
+        assert!(!prune(&repository).await.unwrap().is_postponed);
+    }
+}
