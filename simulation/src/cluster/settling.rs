@@ -358,8 +358,11 @@ impl Simulation {
         let catalog = self.kvdb.catalog();
         let record = catalog.volumes.get(&volume);
         let is_removed = record.is_none_or(|record| !record.replicas.contains(&id_of(node)));
-        if is_removed && matches!(outcome, Outcome::Failed(_)) {
-            // It is read elsewhere, and that visit may have begun.
+        // A deactivation that was asked for during the faults may commit only now. The operator then activates the domain again.
+        let is_deactivated = !catalog.in_active_domain(id_of(node))
+            && matches!(outcome, Outcome::Failed(ClientError::NotServed(_)));
+        if is_deactivated || (is_removed && matches!(outcome, Outcome::Failed(_))) {
+            // It is read elsewhere or later, and that visit may have begun.
             if inspection.node == node {
                 inspection.reads.clear();
                 inspection.visit = Visit::Away;
