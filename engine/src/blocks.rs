@@ -1,6 +1,7 @@
 //! Blocks: the unit in which replicas keep, order, copy and check data. Bytes become blocks at the NBD edge only.
 
 use crate::ids::VolumeId;
+use crc32fast::Hasher;
 use serde::{Deserialize, Serialize};
 
 /// Bytes in a block. A volume's logical block size may be smaller (512); the primary then reads, merges and writes whole blocks.
@@ -70,12 +71,48 @@ pub fn block_checksum(volume: VolumeId, block: u64, data: &[u8]) -> u32 {
         BLOCK_BYTES,
         "a checksum is of one whole block"
     );
+    let mut hasher = Hasher::new_with_initial(checksum_seed(volume, block));
+    hasher.update(data);
+    hasher.finalize()
+}
+
+/// The CRC-32 of `head` followed by the blocks from `first` on, which have these [`block_checksum`]s. It reads no block.
+#[must_use]
+pub fn joined_checksum(head: &[u8], volume: VolumeId, first: u64, checksums: &[u32]) -> u32 {
+    let blocks = checksums.iter().zip(first..);
+    blocks.fold(crc32fast::hash(head), |before, (checksum, block)| {
+        // A CRC is linear in its start value, so a second copy of the seed cancels the one in `checksum`.
+        let mut joined = Hasher::new_with_initial(before ^ checksum_seed(volume, block));
+        joined.combine(&Hasher::new_with_initial_len(*checksum, BLOCK_BYTES));
+        joined.finalize()
+    })
+}
+
+fn checksum_seed(volume: VolumeId, block: u64) -> u32 {
     // SplitMix64's finalizer spreads volume and block over the 32 bits that start the CRC.
     let mut seed =
         volume.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ block.wrapping_mul(0xbf58_476d_1ce4_e5b9);
     seed = (seed ^ (seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     seed = (seed ^ (seed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    let mut hasher = crc32fast::Hasher::new_with_initial((seed ^ (seed >> 31)) as u32);
-    hasher.update(data);
-    hasher.finalize()
+    (seed ^ (seed >> 31)) as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_joined_checksum_equals_the_crc_of_all_bytes() {
+        let (volume, first) = (VolumeId(7), 1 << 33);
+        for count in [0, 1, 2, 256] {
+            let record = Vec::from_iter((0..52 + count * BLOCK_BYTES).map(|it| (it % 251) as u8));
+            let (head, data) = record.split_at(52);
+            let blocks = data.chunks(BLOCK_BYTES as usize).zip(first..);
+            let checksums = Vec::from_iter(blocks.map(|(it, at)| block_checksum(volume, at, it)));
+            assert_eq!(
+                joined_checksum(head, volume, first, &checksums),
+                crc32fast::hash(&record)
+            );
+        }
+    }
 }

@@ -17,7 +17,7 @@ pub mod replica;
 pub mod settings;
 pub mod time;
 
-pub use blocks::{BLOCK_BYTES, BlockRange, block_checksum};
+pub use blocks::{BLOCK_BYTES, BlockRange, block_checksum, joined_checksum};
 pub use configuration::{Configuration, View};
 pub use damage::Damage;
 pub use durable::Durable;

@@ -12,10 +12,11 @@ use divan::counter::{BytesCount, ItemsCount};
 use divan::{Bencher, black_box};
 use isthmus_engine::{
     BLOCK_BYTES, BlockRange, Entry, Epoch, Position, RecordKind, Seq, VolumeId, block_checksum,
+    joined_checksum,
 };
 use isthmus_host::ClientRequest;
 use isthmus_host::wire::{Payload, decode_record, record_head};
-use isthmus_journal::{Journal, Shape, StreamId};
+use isthmus_journal::{Checksummed, Journal, Shape, StreamId};
 use isthmus_simulated_disk::SimulatedDisk;
 use world::World;
 
@@ -73,6 +74,23 @@ fn record_decode(bencher: Bencher<'_, '_>, count: u64) {
     bencher
         .counter(BytesCount::new(range.bytes()))
         .bench(|| decode_record(black_box(&frame), VOLUME).map(|record| record.entry));
+}
+
+/// A record's checksum for the journal, from its bytes.
+#[divan::bench(args = [1, 32])]
+fn record_checksum_from_bytes(bencher: Bencher<'_, '_>, count: u64) {
+    let parts = [
+        Bytes::from(vec![1; 52 + 4 * count as usize]),
+        blocks(count).1,
+    ];
+    bencher.bench(|| Checksummed::from(black_box(&parts)));
+}
+
+/// The same, from the checksums of its blocks.
+#[divan::bench(args = [1, 32])]
+fn record_checksum_from_blocks(bencher: Bencher<'_, '_>, count: usize) {
+    let (head, checksums) = (vec![1; 52 + 4 * count], vec![2; count]);
+    bencher.bench(|| joined_checksum(black_box(&head), VOLUME, 7, black_box(&checksums)));
 }
 
 /// So many records of a block become durable together; what they took is given back.

@@ -11,8 +11,7 @@
 use crate::lives::owner_of;
 use crate::wire::{self, HEAD_BYTES, decode_record};
 use bytes::Bytes;
-use crc32fast::Hasher;
-use isthmus_engine::{BLOCK_BYTES, RecordKind, VolumeId, block_checksum};
+use isthmus_engine::{RecordKind, VolumeId, joined_checksum};
 use isthmus_journal::DamagedRecord;
 
 /// Stands for a record that can't be used. No real record is empty.
@@ -40,18 +39,11 @@ pub(crate) fn rescue(damaged: &DamagedRecord) -> Option<Bytes> {
 /// Whether the record is a write whose damage is all in its blocks. CRCs are linear, so the record's checksum can be computed from its
 /// head alone, which holds the checksums of the blocks.
 fn has_sound_head(damaged: &DamagedRecord, flagged: &Bytes, volume: VolumeId) -> bool {
-    const ZEROES: [u8; BLOCK_BYTES as usize] = [0; _];
     let record = decode_record(flagged, volume).ok();
     let Some(record) = record.filter(|it| it.entry.kind == RecordKind::Write) else {
         return false;
     };
     let checksums = &record.payload.checksums;
-    let mut whole = Hasher::new();
-    whole.update(&damaged.payload[..HEAD_BYTES + 4 * checksums.len()]);
-    let of_zeroes = crc32fast::hash(&ZEROES);
-    for (block, checksum) in (record.entry.range.start..).zip(checksums.iter()) {
-        let unseeded = checksum ^ block_checksum(volume, block, &ZEROES) ^ of_zeroes;
-        whole.combine(&Hasher::new_with_initial_len(unseeded, BLOCK_BYTES));
-    }
-    whole.finalize() == damaged.checksum
+    let head = &damaged.payload[..HEAD_BYTES + 4 * checksums.len()];
+    joined_checksum(head, volume, record.entry.range.start, checksums) == damaged.checksum
 }

@@ -13,7 +13,9 @@ mod syncing;
 
 use crate::disk::{Disk, DiskOp, Done, FileId, OpId, OpIds};
 use crate::error::{Full, JournalError};
-use crate::layout::{self, Entry, GROUP_BYTES_MAX, GroupHeader, Lsn, PAGE_BYTES, Place, StreamId};
+use crate::layout::{
+    self, Checksummed, Entry, GROUP_BYTES_MAX, GroupHeader, Lsn, PAGE_BYTES, Place, StreamId,
+};
 use crate::recovery;
 use crate::segments::Segments;
 use crate::shape::{Description, Shape};
@@ -182,8 +184,12 @@ impl Journal {
     ///
     /// # Panics
     /// When the record is longer than [`Journal::record_bytes_max`] or has more than [`RECORD_PARTS_MAX`] parts.
-    pub fn append(&mut self, stream: StreamId, parts: &[Bytes]) -> Result<Lsn, Full> {
-        self.append_up_to(1, stream, parts, true)
+    pub fn append<'a>(
+        &mut self,
+        stream: StreamId,
+        parts: impl Into<Checksummed<'a>>,
+    ) -> Result<Lsn, Full> {
+        self.append_up_to(1, stream, parts.into(), true)
     }
 
     /// Like [`Journal::append`], for a record for which it is enough that it is written ([`Journal::written`]): it is durable with the
@@ -194,8 +200,12 @@ impl Journal {
     ///
     /// # Panics
     /// Like [`Journal::append`].
-    pub fn append_to_be_held(&mut self, stream: StreamId, parts: &[Bytes]) -> Result<Lsn, Full> {
-        self.append_up_to(1, stream, parts, false)
+    pub fn append_to_be_held<'a>(
+        &mut self,
+        stream: StreamId,
+        parts: impl Into<Checksummed<'a>>,
+    ) -> Result<Lsn, Full> {
+        self.append_up_to(1, stream, parts.into(), false)
     }
 
     /// Like [`Journal::append`], for the small records that must go through when the journal is full of others, such as
@@ -206,17 +216,22 @@ impl Journal {
     ///
     /// # Panics
     /// Like [`Journal::append`].
-    pub fn append_reserved(&mut self, stream: StreamId, parts: &[Bytes]) -> Result<Lsn, Full> {
-        self.append_up_to(0, stream, parts, true)
+    pub fn append_reserved<'a>(
+        &mut self,
+        stream: StreamId,
+        parts: impl Into<Checksummed<'a>>,
+    ) -> Result<Lsn, Full> {
+        self.append_up_to(0, stream, parts.into(), true)
     }
 
     fn append_up_to(
         &mut self,
         segments_kept: u64,
         stream: StreamId,
-        parts: &[Bytes],
+        payload: Checksummed<'_>,
         durable: bool,
     ) -> Result<Lsn, Full> {
+        let parts = payload.parts;
         let bytes: u64 = parts.iter().map(|part| part.len() as u64).sum();
         assert!(
             bytes <= self.record_bytes_max(),
@@ -241,7 +256,7 @@ impl Journal {
             .pending
             .back_mut()
             .expect("the last planned group takes the record, or one was just planned");
-        group.entries.push(Entry::of(stream, parts));
+        group.entries.push(Entry::of(stream, payload));
         group
             .parts
             .extend(parts.iter().filter(|part| !part.is_empty()).cloned());

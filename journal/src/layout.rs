@@ -180,22 +180,42 @@ pub struct Entry {
     pub checksum: u32,
 }
 
+/// A record's payload in parts, with its CRC-32. A slice of parts converts into it.
+#[derive(Clone, Copy, Debug)]
+pub struct Checksummed<'a> {
+    pub(crate) parts: &'a [Bytes],
+    checksum: u32,
+}
+
+impl<'a> Checksummed<'a> {
+    /// For an owner that knows the CRC-32 without reading the payload.
+    #[must_use]
+    pub fn known(parts: &'a [Bytes], checksum: u32) -> Self {
+        debug_assert_eq!(checksum, Self::from(parts).checksum);
+        Self { parts, checksum }
+    }
+}
+
+impl<'a, T: AsRef<[Bytes]> + ?Sized> From<&'a T> for Checksummed<'a> {
+    fn from(parts: &'a T) -> Self {
+        let (parts, mut hasher) = (parts.as_ref(), crc32fast::Hasher::new());
+        parts.iter().for_each(|part| hasher.update(part));
+        let checksum = hasher.finalize();
+        Self { parts, checksum }
+    }
+}
+
 impl Entry {
     /// The entry of a record with this payload.
     #[must_use]
-    pub fn of(stream: StreamId, parts: &[Bytes]) -> Entry {
-        let mut hasher = crc32fast::Hasher::new();
-        let mut bytes = 0;
-        for part in parts {
-            hasher.update(part);
-            bytes += part.len();
-        }
-        let bytes =
-            u32::try_from(bytes).expect("a record is far below 4 GiB, which append asserts");
+    pub fn of<'a>(stream: StreamId, payload: impl Into<Checksummed<'a>>) -> Entry {
+        let Checksummed { parts, checksum } = payload.into();
+        let bytes = u32::try_from(parts.iter().map(Bytes::len).sum::<usize>())
+            .expect("a record is far below 4 GiB, which append asserts");
         Entry {
             stream,
             bytes,
-            checksum: hasher.finalize(),
+            checksum,
         }
     }
 

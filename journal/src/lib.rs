@@ -27,5 +27,5 @@ pub mod shape;
 pub use disk::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, OpIds, Submitted};
 pub use error::{Full, JournalError};
 pub use journal::{Journal, RECORD_BYTES_MAX, RECORD_PARTS_MAX};
-pub use layout::{DamagedRecord, Lsn, Rescue, StreamId};
+pub use layout::{Checksummed, DamagedRecord, Lsn, Rescue, StreamId};
 pub use shape::Shape;

@@ -3,9 +3,8 @@
 use crate::event::Inability;
 use crate::replica::{Context, Replica};
 use crate::wire::{TAG_CHANGE, TAG_IMAGES, encode_value};
-use bytes::Bytes;
 use isthmus_engine::{Change, Entry, RecordKind, Time, Token};
-use isthmus_journal::Lsn;
+use isthmus_journal::{Checksummed, Lsn};
 use serde::{Deserialize, Serialize};
 
 /// A change as it is journalled: with the to-do map that a rebase ends in. Behind that of a replica with layers stands its table of images.
@@ -41,11 +40,15 @@ impl<R> Replica<R> {
             doubtful.entry.position, entry.position,
             "records reach the journal in order"
         );
-        let (parts, held_is_enough) = (doubtful.parts(), doubtful.held_is_enough);
-        if !self.joins_stream(context, token) {
-            self.journal_waiting(context);
-            self.append_record(context, (token, context.now), &parts, held_is_enough);
+        if self.joins_stream(context, token) {
+            return;
         }
+        let newest = self.window.in_doubt().next_back();
+        let doubtful = newest.expect("it was there just before");
+        let (parts, held_is_enough) = (doubtful.parts(), doubtful.held_is_enough);
+        let parts = doubtful.checksummed(self.volume, &parts);
+        self.journal_waiting(context);
+        self.append_record(context, (token, context.now), parts, held_is_enough);
     }
 
     #[inline]
@@ -53,7 +56,7 @@ impl<R> Replica<R> {
         &mut self,
         context: &mut Context<'_, R>,
         (token, since): (Token, Time),
-        parts: &[Bytes],
+        parts: Checksummed<'_>,
         held_is_enough: bool,
     ) {
         // Room was looked for when the record was let in; parts of blocks are read first, so they may come when there is less.

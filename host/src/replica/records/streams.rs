@@ -262,7 +262,11 @@ impl<R> Replica<R> {
                     Some(place) => placed_record(place, &record.head),
                     None => record.parts(),
                 };
-                self.append_record(context, (token, since), &parts, false);
+                let parts = match place {
+                    Some(_) => (&parts).into(),
+                    None => record.checksummed(self.volume, &parts),
+                };
+                self.append_record(context, (token, since), parts, false);
             }
         }
         if context.streaming.yields(context.now) || !self.health.is_able() {
@@ -279,12 +283,9 @@ impl<R> Replica<R> {
     #[inline]
     pub(in crate::replica) fn journal_waiting(&mut self, context: &mut Context<'_, R>) {
         while let Some(first) = self.streams.active.as_mut().and_then(Active::pop) {
-            self.append_record(
-                context,
-                (first.token, first.since),
-                &first.record.parts(),
-                false,
-            );
+            let parts = first.record.parts();
+            let parts = first.record.checksummed(self.volume, &parts);
+            self.append_record(context, (first.token, first.since), parts, false);
         }
     }
 

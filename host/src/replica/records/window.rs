@@ -1,9 +1,10 @@
 //! The window: the records that are not in the extents yet, with their bytes.
 
 use super::unapplied::Unapplied;
-use crate::wire::Payload;
+use crate::wire::{Payload, has_bad_blocks};
 use bytes::Bytes;
-use isthmus_engine::{Entry, RecordKind, Seq, Time};
+use isthmus_engine::{Entry, RecordKind, Seq, Time, VolumeId, joined_checksum};
+use isthmus_journal::Checksummed;
 use isthmus_volume::{Layers, Place, Staged, StoreOp};
 use std::collections::VecDeque;
 
@@ -31,6 +32,16 @@ impl Doubtful {
     #[inline]
     pub fn parts(&self) -> [Bytes; 2] {
         [self.head.clone(), self.payload.data.clone()]
+    }
+
+    /// Its `parts` for the journal. Their checksum follows from those of the blocks, unless some blocks are bad.
+    #[inline]
+    pub fn checksummed<'a>(&self, volume: VolumeId, parts: &'a [Bytes; 2]) -> Checksummed<'a> {
+        if has_bad_blocks(&self.head) {
+            return parts.into();
+        }
+        let (first, checksums) = (self.entry.range.start, &self.payload.checksums);
+        Checksummed::known(parts, joined_checksum(&self.head, volume, first, checksums))
     }
 
     #[inline]
