@@ -34,7 +34,7 @@ use bytes::Bytes;
 use chores::Chores;
 use closed::{answer_for_closed, say_unable};
 use isthmus_catalog::{Catalog, Level};
-use isthmus_engine::{Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
+use isthmus_engine::{Effects, Incarnation, NodeId, ReplicaId, Settings, Time, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError, Lsn, OpId};
 use isthmus_mutation::Mutation;
 use marks::Marking;
@@ -88,6 +88,7 @@ pub struct Host<D: Disk, R> {
     streaming: Streaming,
     unsettled: VecDeque<(Lsn, VolumeId)>,
     unwritten: VecDeque<(Lsn, VolumeId)>,
+    spare_effects: Effects,
     replicas: BTreeMap<VolumeId, Replica<R>>,
     schedule: Schedule,
     /// Replicas that could not be opened, with why.
@@ -138,6 +139,7 @@ macro_rules! context {
             outputs: $outputs,
             catalog: &$host.catalog,
             first_new_snapshot: &$host.first_new_snapshot,
+            spare_effects: &mut $host.spare_effects,
             ledger: &mut $host.ledger,
             keeps_older_copies: $host.keeps_older_copies,
             streaming: &$host.streaming,

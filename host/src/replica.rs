@@ -74,6 +74,8 @@ pub struct Context<'a, R> {
     pub catalog: &'a Arc<Catalog>,
     /// Snapshots with lower ids were begun before this process started.
     pub(crate) first_new_snapshot: &'a Option<isthmus_engine::SnapshotId>,
+    /// An empty list whose memory the engine's next call reuses.
+    pub(crate) spare_effects: &'a mut Effects,
     /// The journal's credit.
     pub(crate) ledger: &'a mut Ledger,
     /// Whether a returning replica keeps what it held.
@@ -315,7 +317,7 @@ impl<R> Replica<R> {
         context: &mut Context<'_, R>,
         call: impl FnOnce(&mut Engine, Time, &mut Effects),
     ) {
-        let mut effects = Effects::new();
+        let mut effects = std::mem::take(context.spare_effects);
         call(&mut self.engine, context.now, &mut effects);
         self.carry_out(context, effects);
     }

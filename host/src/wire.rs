@@ -19,7 +19,7 @@
 
 use crate::digest::Digest;
 use bincode::config::{Configuration as Coding, Fixint, Limit, LittleEndian};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use isthmus_engine::{
     BLOCK_BYTES, BlockRange, Entry, Epoch, Message, Position, RecordKind, Seq, SnapshotId,
     VolumeId, block_checksum,
@@ -27,6 +27,7 @@ use isthmus_engine::{
 use isthmus_volume::{BLOCKS_MAX, Place};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -150,17 +151,17 @@ pub fn record_head_to_be_held(
 }
 
 fn head_with(flags: u16, epoch: Epoch, entry: &Entry, committed: Seq, checksums: &[u32]) -> Bytes {
-    let mut head = BytesMut::with_capacity(HEAD_BYTES + checksums.len() * 4);
-    head.put_u8(TAG_RECORD);
-    head.put_u8(match entry.kind {
+    let mut head = SmallVec::<[u8; 64]>::with_capacity(HEAD_BYTES + checksums.len() * 4);
+    head.push(TAG_RECORD);
+    head.push(match entry.kind {
         RecordKind::Write => 0,
         RecordKind::Clear => 1,
         RecordKind::Cut { .. } => 2,
     });
-    head.put_u16_le(flags);
+    head.extend_from_slice(&flags.to_le_bytes());
     for epoch in [epoch, entry.position.epoch] {
-        head.put_u32_le(epoch.generation);
-        head.put_u32_le(epoch.number);
+        head.extend_from_slice(&epoch.generation.to_le_bytes());
+        head.extend_from_slice(&epoch.number.to_le_bytes());
     }
     for value in [
         entry.position.seq.0,
@@ -168,15 +169,16 @@ fn head_with(flags: u16, epoch: Epoch, entry: &Entry, committed: Seq, checksums:
         entry.range.start,
         entry.range.count,
     ] {
-        head.put_u64_le(value);
+        head.extend_from_slice(&value.to_le_bytes());
     }
     for checksum in checksums {
-        head.put_u32_le(*checksum);
+        head.extend_from_slice(&checksum.to_le_bytes());
     }
     if let RecordKind::Cut { snapshot } = entry.kind {
-        head.put_u64_le(snapshot.0);
+        head.extend_from_slice(&snapshot.0.to_le_bytes());
     }
-    head.freeze()
+    // One allocation holds a short head and its reference count.
+    Bytes::from_owner(head)
 }
 
 /// A record from its bytes. The payload shares them.
@@ -300,7 +302,8 @@ pub fn encode_value<T: Serialize>(tag: u8, value: &T) -> Bytes {
 }
 
 fn tagged<T: Serialize>(tag: u8, value: &T) -> Vec<u8> {
-    let mut bytes = vec![tag];
+    let mut bytes = Vec::with_capacity(64);
+    bytes.push(tag);
     bincode::serde::encode_into_std_write(value, &mut bytes, coding())
         .expect("values of ours are in bounds, and memory takes all bytes");
     bytes

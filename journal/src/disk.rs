@@ -2,6 +2,7 @@
 //! files under one data directory, the simulated one (`simulation/disk`) an event heap and a seed.
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use std::any::Any;
 use std::io;
 
@@ -47,6 +48,9 @@ impl OpIds {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileId(pub u32);
 
+/// The bytes of a write. A single part, as in every write to an extent, needs no allocation.
+pub type Parts = SmallVec<[Bytes; 1]>;
+
 /// One operation on a file. Operations that are in flight together may take effect in any order, and a crash may
 /// keep, lose or tear (at 512-byte sectors) each write that no completed sync covers.
 #[derive(Clone, Debug)]
@@ -68,7 +72,7 @@ pub enum DiskOp {
         /// Byte offset.
         offset: u64,
         /// The bytes, in parts (gathered, not copied).
-        parts: Vec<Bytes>,
+        parts: Parts,
         /// Whether completion means "on stable storage".
         durable: bool,
     },
@@ -169,7 +173,7 @@ pub trait Disk {
         id: OpId,
         file: FileId,
         offset: u64,
-        parts: Vec<Bytes>,
+        parts: Parts,
     ) -> Result<(), DiskBusy> {
         let durable = false;
         self.submit(

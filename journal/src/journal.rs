@@ -11,7 +11,7 @@
 mod doubling;
 mod syncing;
 
-use crate::disk::{Disk, DiskOp, Done, FileId, OpId, OpIds};
+use crate::disk::{Disk, DiskOp, Done, FileId, OpId, OpIds, Parts};
 use crate::error::{Full, JournalError};
 use crate::layout::{
     self, Checksummed, Entry, GROUP_BYTES_MAX, GroupHeader, Lsn, PAGE_BYTES, Place, StreamId,
@@ -33,6 +33,9 @@ pub const RECORD_BYTES_MAX: u64 = 2 << 20;
 pub const RECORD_PARTS_MAX: usize = 600;
 /// The most parts of one group; with header and padding below the 1024 that Linux takes in one gathered write.
 pub const GROUP_PARTS_MAX: usize = 1000;
+
+/// A new group has room for so many records of two parts. Its lists then stay within the allocator's per-thread cache.
+const GROUP_RECORDS_USUAL: usize = 16;
 
 static ZEROES: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 
@@ -302,8 +305,8 @@ impl Journal {
         let group = Group {
             place,
             first: self.next,
-            entries: Vec::new(),
-            parts: Vec::new(),
+            entries: Vec::with_capacity(GROUP_RECORDS_USUAL),
+            parts: Vec::with_capacity(2 * GROUP_RECORDS_USUAL),
             payload_bytes: 0,
             durable: false,
         };
@@ -387,9 +390,9 @@ impl Journal {
         };
         let front = layout::front(header, entries);
         let padding = (bytes - front.len() as u64 - payload_bytes) as usize;
-        let mut parts = Vec::with_capacity(payload.len() + 2);
+        let mut parts = Parts::with_capacity(payload.len() + 2);
         parts.push(front);
-        parts.extend_from_slice(payload);
+        parts.extend(payload.iter().cloned());
         if padding > 0 {
             parts.push(Bytes::from_static(&ZEROES[..padding]));
         }

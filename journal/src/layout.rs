@@ -235,8 +235,8 @@ pub fn group_bytes(records: usize, payload_bytes: u64) -> u64 {
 /// Header and table of a group, one behind the other. Sets the header's count and table checksum.
 #[must_use]
 pub fn front(mut header: GroupHeader, entries: &[Entry]) -> Bytes {
-    let mut front = vec![0; HEADER_BYTES];
-    front.reserve_exact(entries.len() * ENTRY_BYTES);
+    let mut front = Vec::with_capacity(HEADER_BYTES + entries.len() * ENTRY_BYTES);
+    front.resize(HEADER_BYTES, 0);
     for entry in entries {
         entry.encode(&mut front);
     }

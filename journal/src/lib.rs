@@ -24,7 +24,7 @@ mod recovery;
 mod segments;
 pub mod shape;
 
-pub use disk::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, OpIds, Submitted};
+pub use disk::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, OpIds, Parts, Submitted};
 pub use error::{Full, JournalError};
 pub use journal::{Journal, RECORD_BYTES_MAX, RECORD_PARTS_MAX};
 pub use layout::{Checksummed, DamagedRecord, Lsn, Rescue, StreamId};

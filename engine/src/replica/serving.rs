@@ -14,6 +14,7 @@ use crate::ids::{NodeId, Position, Seq};
 use crate::log::{Entry, RecordKind};
 use crate::message::Message;
 use crate::time::Time;
+use smallvec::SmallVec;
 use std::collections::BTreeSet;
 
 /// Up to which record each step may go now.
@@ -71,7 +72,7 @@ impl Replica {
             unreachable!("is_serving")
         };
         primary.pending.push_back((entry.position.seq, op, now));
-        let followers: Vec<NodeId> = primary
+        let followers: SmallVec<[NodeId; 4]> = primary
             .members
             .iter()
             .filter(|(_, member)| member.stage == Stage::Aligned)

@@ -92,6 +92,7 @@ impl<D: Disk, R> Host<D, R> {
             streaming: Streaming::default(),
             unsettled: VecDeque::new(),
             unwritten: VecDeque::new(),
+            spare_effects: Vec::new(),
             replicas,
             schedule,
             closed,

@@ -6,10 +6,11 @@ use crate::output::ClientError;
 use isthmus_engine::{Effect, Effects, NotServed};
 
 impl<R> Replica<R> {
-    pub(super) fn carry_out(&mut self, context: &mut Context<'_, R>, effects: Effects) {
-        for effect in effects {
+    pub(super) fn carry_out(&mut self, context: &mut Context<'_, R>, mut effects: Effects) {
+        for effect in effects.drain(..) {
             self.carry_out_one(context, effect);
         }
+        *context.spare_effects = effects;
         self.update_charge(context.ledger);
     }
 

@@ -126,7 +126,7 @@ impl SnapshotFiles {
         Ok(DiskOp::Write {
             file,
             offset: 0,
-            parts: vec![bytes.into()],
+            parts: [bytes.into()].into(),
             durable: true,
         })
     }

@@ -102,7 +102,7 @@ fn main() -> io::Result<()> {
         let op = DiskOp::Write {
             file: id,
             offset,
-            parts: vec![data.clone()],
+            parts: [data.clone()].into(),
             durable: true,
         };
         disk.submit(ids.next_id(), op)

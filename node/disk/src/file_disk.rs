@@ -11,7 +11,7 @@ use crate::open_file::{Attempt, OpenFile, reserve_space, write_zeroes};
 use crate::ring::{Collected, Ring};
 use crate::workers::{Completion, Completions, Job, Waker, Work, Workers};
 use bytes::Bytes;
-use isthmus_journal::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, Submitted};
+use isthmus_journal::{Disk, DiskBusy, DiskOp, Done, FileId, OpId, Parts, Submitted};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
 use std::any::Any;
@@ -511,7 +511,7 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
         id: OpId,
         file: FileId,
         offset: u64,
-        parts: Vec<Bytes>,
+        parts: Parts,
     ) -> Result<(), DiskBusy> {
         let bytes: usize = parts.iter().map(Bytes::len).sum();
         let work = Work::Write { offset, parts };

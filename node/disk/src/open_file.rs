@@ -4,6 +4,7 @@ use crate::aligned::{ALIGNMENT, AlignedBuffer};
 use bytes::Bytes;
 use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, fcntl_setfl, fdatasync};
 use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
+use smallvec::SmallVec;
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::num::NonZeroU64;
@@ -51,8 +52,8 @@ impl<'a> Unwritten<'a> {
     }
 
     /// What to write next; nothing when all is written.
-    fn next_call(&self) -> Vec<IoSlice<'a>> {
-        let mut slices = Vec::new();
+    fn next_call(&self) -> SmallVec<[IoSlice<'a>; 4]> {
+        let mut slices = SmallVec::new();
         let (mut bytes, mut skip) = (0, self.skip);
         for part in self.parts {
             let part = &part[std::mem::take(&mut skip)..];

@@ -3,8 +3,7 @@
 
 use crate::aligned::AlignedBuffer;
 use crate::open_file::OpenFile;
-use bytes::Bytes;
-use isthmus_journal::{DiskOp, Done, OpId};
+use isthmus_journal::{DiskOp, Done, OpId, Parts};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::io;
@@ -23,16 +22,16 @@ pub(crate) enum Work {
     },
     Write {
         offset: u64,
-        parts: Vec<Bytes>,
+        parts: Parts,
     },
     /// Left in the page cache until a sync, or until another write's write-back takes it along.
     WriteLazily {
         offset: u64,
-        parts: Vec<Bytes>,
+        parts: Parts,
     },
     WriteDurably {
         offset: u64,
-        parts: Vec<Bytes>,
+        parts: Parts,
     },
     Sync,
     Punch {

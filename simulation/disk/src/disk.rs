@@ -621,7 +621,7 @@ impl Disk for SimulatedDisk {
             &path,
             Change::Write {
                 offset,
-                parts: vec![Bytes::copy_from_slice(data)],
+                parts: [Bytes::copy_from_slice(data)].into(),
             },
             Some(mark),
         )

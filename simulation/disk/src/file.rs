@@ -3,6 +3,7 @@
 use crate::pages::{PAGE_BYTES, Pages};
 use crate::random::Random;
 use bytes::Bytes;
+use isthmus_journal::Parts;
 use std::ops::Range;
 
 /// The unit that a crash keeps or loses whole.
@@ -16,7 +17,7 @@ pub enum Change {
         /// Byte offset.
         offset: u64,
         /// The bytes.
-        parts: Vec<Bytes>,
+        parts: Parts,
     },
     /// A range made zero.
     Punch {
@@ -81,7 +82,7 @@ fn torn_write(offset: u64, data: &[u8], random: &mut Random) -> Vec<Change> {
         if random.chance(kept_of_8, 8) {
             kept.push(Change::Write {
                 offset: offset + at as u64,
-                parts: vec![Bytes::copy_from_slice(&data[at..end])],
+                parts: [Bytes::copy_from_slice(&data[at..end])].into(),
             });
         }
         at = end;

@@ -10,6 +10,7 @@ use super::{Job, Steps, StoreOp, VolumeStore};
 use isthmus_engine::BlockRange;
 use isthmus_journal::{Disk, DiskOp, Done};
 use isthmus_mutation::Mutation;
+use smallvec::SmallVec;
 use std::io;
 
 impl VolumeStore {
@@ -32,7 +33,7 @@ impl VolumeStore {
         let op = DiskOp::Write {
             file: self.files.data,
             offset: data_offset(slot, part.first),
-            parts: vec![self.written(extent, &part).0],
+            parts: [self.written(extent, &part).0].into(),
             durable: false,
         };
         self.submit(Job::Write { extent, slot, part }, op);
@@ -46,7 +47,7 @@ impl VolumeStore {
         result: io::Result<Done>,
     ) {
         let (bytes, checksums) = self.written(extent, &part);
-        let checksums = checksums.to_vec();
+        let checksums = SmallVec::<[u32; 32]>::from_slice(checksums);
         match result {
             Ok(_) => {
                 self.headers.set_written(slot, part.first, &checksums);

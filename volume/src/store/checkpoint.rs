@@ -499,7 +499,7 @@ impl VolumeStore {
         let op = DiskOp::Write {
             file: self.files.superblock,
             offset: superblock_offset(superblock.generation),
-            parts: vec![superblock.encode()],
+            parts: [superblock.encode()].into(),
             durable: true,
         };
         self.submit(Job::CheckpointSuperblock, op);
@@ -627,7 +627,7 @@ impl PageWrite {
         DiskOp::Write {
             file,
             offset,
-            parts: vec![bytes],
+            parts: [bytes].into(),
             durable: false,
         }
     }

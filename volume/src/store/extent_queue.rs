@@ -3,6 +3,7 @@
 
 use super::block_set::BlockSet;
 use super::layers::Layers;
+use smallvec::SmallVec;
 use std::collections::VecDeque;
 
 /// How many waiting parts are looked at for one that may start. Later ones wait, which is always right.
@@ -64,7 +65,7 @@ pub(super) struct ExtentQueue {
     /// In the order of submission.
     waiting: VecDeque<Part>,
     /// Started, not completed; and for how many reads each waits.
-    running: Vec<(Part, u32)>,
+    running: SmallVec<[(Part, u32); 1]>,
     /// Running ones that start again, once no header is being read.
     paused: Vec<Part>,
     /// How many of the extent's headers are being read.
@@ -120,11 +121,11 @@ impl ExtentQueue {
     }
 
     /// The parts that go on now: paused ones, and then those that become running ones.
-    pub(super) fn start(&mut self) -> Vec<Part> {
+    pub(super) fn start(&mut self) -> SmallVec<[Part; 2]> {
         if self.loading > 0 {
-            return Vec::new();
+            return SmallVec::new();
         }
-        let mut started = std::mem::take(&mut self.paused);
+        let mut started = SmallVec::from_vec(std::mem::take(&mut self.paused));
         if self.waiting.is_empty() {
             return started;
         }

@@ -167,7 +167,7 @@ impl VolumeStore {
             let op = DiskOp::Write {
                 file: self.files.data,
                 offset: data_offset(to, first),
-                parts: vec![bytes.slice(at..at + (count * BLOCK_BYTES) as usize)],
+                parts: [bytes.slice(at..at + (count * BLOCK_BYTES) as usize)].into(),
                 durable: false,
             };
             self.submit(Job::MergeWrite { extent }, op);

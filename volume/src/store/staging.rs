@@ -114,7 +114,7 @@ impl VolumeStore {
             let op = DiskOp::Write {
                 file: self.files.data,
                 offset: data_offset(slot, first),
-                parts: vec![data.slice(bytes)],
+                parts: [data.slice(bytes)].into(),
                 durable: false,
             };
             self.submit(Job::Stage { slot, number }, op);

@@ -3,6 +3,7 @@
 use crate::output::ClientRequest;
 use crate::wire::RECORD_BLOCKS_MAX;
 use isthmus_engine::{BLOCK_BYTES, BlockRange};
+use smallvec::SmallVec;
 use std::ops::Deref;
 
 /// A piece of a request: whole blocks, or a part of one.
@@ -16,10 +17,10 @@ pub(super) enum Piece {
 }
 
 /// Cuts bytes into at most one part of a block, whole blocks, and at most one part of a block.
-pub(super) fn pieces(offset: u64, length: u64) -> Vec<Piece> {
-    let mut pieces = Vec::with_capacity(3);
+pub(super) fn pieces(offset: u64, length: u64) -> SmallVec<[Piece; 3]> {
+    let mut pieces = SmallVec::new();
     let (mut at, end) = (offset, offset + length);
-    let part = |at: u64, end: u64, pieces: &mut Vec<Piece>| {
+    let part = |at: u64, end: u64, pieces: &mut SmallVec<[Piece; 3]>| {
         pieces.push(Piece::Part {
             block: at / BLOCK_BYTES,
             at: (at % BLOCK_BYTES) as usize,

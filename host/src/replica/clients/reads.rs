@@ -6,7 +6,7 @@ use crate::replica::health::Reader;
 use crate::replica::store_work::StoreWork;
 use crate::replica::{Context, Replica};
 use bytes::Bytes;
-use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp, Effects};
+use isthmus_engine::{BLOCK_BYTES, BlockRange, ClientOp};
 
 #[derive(Debug)]
 pub(super) struct ReadOperation {
@@ -49,7 +49,7 @@ impl<R> Replica<R> {
             fetched: None,
         };
         let op = self.operation(number, Some(read));
-        let mut effects = Effects::new();
+        let mut effects = std::mem::take(context.spare_effects);
         let taken = self.engine.on_read(context.now, op, &mut effects);
         self.taken_or_failed(context, op, taken, effects);
     }

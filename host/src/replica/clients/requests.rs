@@ -400,7 +400,7 @@ impl<R> Replica<R> {
 
     fn begin_flush(&mut self, context: &mut Context<'_, R>, number: u64) {
         let op = self.operation(number, None);
-        let mut effects = Effects::new();
+        let mut effects = std::mem::take(context.spare_effects);
         let taken = self.engine.on_flush(context.now, op, &mut effects);
         self.taken_or_failed(context, op, taken, effects);
     }

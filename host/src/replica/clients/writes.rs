@@ -6,7 +6,7 @@ use crate::replica::records::Doubtful;
 use crate::replica::{Context, Replica};
 use crate::wire::{Payload, RECORD_BLOCKS_MAX, record_head, record_head_to_be_held};
 use bytes::Bytes;
-use isthmus_engine::{BLOCK_BYTES, BlockRange, Effects, RecordKind};
+use isthmus_engine::{BLOCK_BYTES, BlockRange, RecordKind};
 
 /// Bytes in doubt from which on the members are asked to make them durable; a 32nd of the journal where that is less.
 const IN_DOUBT_BYTES: u64 = 4 << 20;
@@ -76,7 +76,7 @@ impl<R> Replica<R> {
         payload: Payload,
     ) {
         let op = self.operation(number, None);
-        let mut effects = Effects::new();
+        let mut effects = std::mem::take(context.spare_effects);
         let taken = self
             .engine
             .on_write(context.now, op, kind, range, &mut effects);

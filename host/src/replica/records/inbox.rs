@@ -21,7 +21,7 @@ use std::collections::VecDeque;
 #[derive(Debug)]
 enum Arrival {
     /// A record, and its head as it came.
-    Record(Box<(Record, Bytes)>),
+    Record(Record, Bytes),
     /// A `Join`, and the images behind it.
     Join(Message, Vec<Offered>),
     /// Anything else.
@@ -93,7 +93,7 @@ impl<R> Replica<R> {
                     self.grow_to(record.entry.range.end());
                 }
                 let head = frame.slice(..frame.len() - record.payload.data.len());
-                self.arrives(context, from, Arrival::Record(Box::new((record, head))));
+                self.arrives(context, from, Arrival::Record(record, head));
             }
             Lane::Write => {
                 let (message, used) = decode_value::<Message>(TAG_MESSAGE, frame)?;
@@ -144,11 +144,11 @@ impl<R> Replica<R> {
         let waits = match &arrival {
             // An unable replica takes nothing, and so has nothing to wait for.
             _ if !self.health.is_able() => false,
-            Arrival::Record(record) => {
+            Arrival::Record(record, _) => {
                 self.inbox.has_deferred()
-                    || (self.engine.is_aligned_with(from, record.0.epoch)
-                        && !(self.has_room_to_follow(context, &record.0)
-                            && self.has_space_to_follow(&record.0)))
+                    || (self.engine.is_aligned_with(from, record.epoch)
+                        && !(self.has_room_to_follow(context, record)
+                            && self.has_space_to_follow(record)))
             }
             Arrival::Message(
                 Message::GrantRequest { .. } | Message::Grant { .. } | Message::GiveUp { .. },
@@ -166,19 +166,18 @@ impl<R> Replica<R> {
     pub fn take_deferred(&mut self, context: &mut Context<'_, R>) {
         while let Some((from, arrival)) = self.inbox.deferred.front() {
             // One that the engine will refuse needs no room, and must not hold up what a newer epoch has to say.
-            if let Arrival::Record(record) = arrival
-                && self.engine.is_aligned_with(*from, record.0.epoch)
+            if let Arrival::Record(record, _) = arrival
+                && self.engine.is_aligned_with(*from, record.epoch)
             {
-                if !self.has_room_to_follow(context, &record.0) {
+                if !self.has_room_to_follow(context, record) {
                     // Only a commit frees credit, and the primary's request to sync may wait behind this record.
                     if self.engine.log().durable() < self.engine.log().end() {
                         context.journal.sync();
                     }
                     return;
                 }
-                if !self.has_space_to_follow(&record.0) {
-                    let (position, claims) =
-                        (record.0.entry.position, self.claims_of(record.0.entry));
+                if !self.has_space_to_follow(record) {
+                    let (position, claims) = (record.entry.position, self.claims_of(record.entry));
                     // Space may have come back since the last look: it is looked for once for each record, before it is given up.
                     if self.space.short_since().is_none() || self.space.looks_again_for(position) {
                         self.want_space_for(&claims);
@@ -214,8 +213,7 @@ impl<R> Replica<R> {
                 }
                 message
             }
-            Arrival::Record(record) => {
-                let (record, head) = *record;
+            Arrival::Record(record, head) => {
                 self.perhaps_trim_on_arrival(record.entry);
                 self.inbox.staged = Some(Staged {
                     payload: record.payload,

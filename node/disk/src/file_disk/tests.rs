@@ -98,7 +98,7 @@ fn write(file: FileId, offset: u64, data: &[u8], durable: bool) -> DiskOp {
     DiskOp::Write {
         file,
         offset,
-        parts,
+        parts: parts.into(),
         durable,
     }
 }

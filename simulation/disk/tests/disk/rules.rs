@@ -9,7 +9,7 @@ fn write(file: FileId, offset: u64, data: &[u8], durable: bool) -> DiskOp {
     DiskOp::Write {
         file,
         offset,
-        parts: vec![Bytes::copy_from_slice(data)],
+        parts: [Bytes::copy_from_slice(data)].into(),
         durable,
     }
 }

@@ -215,7 +215,7 @@ fn a_held_write_is_in_the_file_when_it_completes_and_waits_for_nobody() {
     for (offset, length) in [(0, 8192), (1 << 20, 300 << 10)] {
         let id = bench.ids.next_id();
         let data = Bytes::from(pattern(length, 3));
-        let parts = vec![data.slice(..100), data.slice(100..)];
+        let parts = vec![data.slice(..100), data.slice(100..)].into();
         bench.disk.submit_held(id, file, offset, parts).unwrap();
         assert_eq!(bench.collect(1)[0].0, id);
         let path = bench.folder.path().join("journal/held");
