@@ -1,7 +1,6 @@
 //! [`FileDisk`]: the files of one data directory as the [`Disk`] of a host.
 
 use crate::aligned::AlignedBuffer;
-use crate::bypass::Bypass;
 use crate::calls::Calls;
 use crate::descriptors;
 use crate::errands::Errands;
@@ -77,9 +76,8 @@ pub struct FileDisk {
     durable_writers: Workers,
     /// Takes durable writes and reads instead of a worker, where it can.
     ring: Option<Ring>,
-    /// Jobs for the ring that wait for [`FileDisk::start`].
+    /// Durable writes and reads that wait for [`FileDisk::start`].
     to_start: Vec<Job>,
-    bypass: Bypass,
     lone: Lone,
     buffer: AlignedBuffer,
     keeps_back: bool,
@@ -144,7 +142,6 @@ impl FileDisk {
             completions,
             ring: None,
             to_start: Vec::new(),
-            bypass: Bypass::default(),
             lone: Lone::new(),
             buffer: AlignedBuffer::default(),
             keeps_back: false,
@@ -193,7 +190,7 @@ impl FileDisk {
         self.files.close_idle(now);
     }
 
-    /// Has durable writes, long writes and uncached reads done without threads from now on, where the kernel lets it: gives a descriptor that becomes readable as they
+    /// Has durable writes and uncached reads done without threads from now on, where the kernel lets it: gives a descriptor that becomes readable as they
     /// complete, of which the waker says nothing. They are begun by [`FileDisk::start`]. To be called at most once; the disk must then
     /// be used by one thread, as long as that lives.
     ///
@@ -271,10 +268,7 @@ impl FileDisk {
         !self.kept_back.is_empty()
     }
 
-    fn keep_back(&mut self, job: Job) {
-        let Some(mut job) = self.bypass.pass(job) else {
-            return;
-        };
+    fn keep_back(&mut self, mut job: Job) {
         // A client that waits for each write would wait for this one's write-back, too.
         job.work = match job.work {
             Work::Write { offset, parts }
@@ -291,17 +285,11 @@ impl FileDisk {
         }
     }
 
-    fn hand_to_worker(&mut self, job: Job) {
-        self.bypass.end(job.id);
-        if let Some(job) = self.bypass.pass(job) {
-            self.workers_for(&job.work).push([job]);
-        }
+    fn hand_to_worker(&self, job: Job) {
+        self.workers_for(&job.work).push([job]);
     }
 
     fn hand_over(&mut self, job: Job) {
-        if self.ring.is_some() && self.bypass.begin(&job) {
-            return self.to_start.push(job);
-        }
         if self.keeps_back && matches!(job.work, Work::Write { .. }) {
             return self.keep_back(job);
         }
@@ -344,7 +332,6 @@ impl FileDisk {
         if let Some(alive) = self.alive.as_mut().filter(|_| shows_life) {
             alive.writes = Instant::now() + ALIVE_FOR;
         }
-        self.bypass.end(completion.id);
         self.reads_in_flight -= usize::from(submitted.is_read);
         self.bytes_in_flight -= completion.bytes;
         out.push((completion.id, completion.result));
@@ -536,9 +523,7 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
                 self.files.wait(file, Waiting { id, bytes, work });
                 return Ok(());
             }
-            (Ok(Some(file)), Work::Write { offset, parts })
-                if is_inline && !self.bypass.is_writing(&file) =>
-            {
+            (Ok(Some(file)), Work::Write { offset, parts }) if is_inline => {
                 file.write(offset, &parts).map(|()| Done::Finished)
             }
             (Ok(Some(file)), work) => {
@@ -588,9 +573,6 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
         }
         for completion in self.completions.take() {
             self.account(completion, out);
-        }
-        for job in self.bypass.release() {
-            self.workers_for(&job.work).push([job]);
         }
         // Last: what has completed has let go of its file.
         if self.files.is_to_step() {

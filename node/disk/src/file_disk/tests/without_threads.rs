@@ -1,7 +1,5 @@
 //! Durable writes by the ring, and writes that are kept back.
 
-mod bypass;
-
 use super::*;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 
