@@ -26,6 +26,7 @@ mod installing;
 mod intake;
 mod jobs;
 mod kubectl;
+mod late_writes;
 mod libvirt;
 mod limits;
 mod machines;

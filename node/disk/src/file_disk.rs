@@ -192,11 +192,12 @@ impl FileDisk {
 
     /// Has durable writes and uncached reads done without threads from now on, where the kernel lets it: gives a descriptor that becomes readable as they
     /// complete, of which the waker says nothing. They are begun by [`FileDisk::start`]. To be called at most once; the disk must then
-    /// be used by one thread, as long as that lives.
+    /// be used by one thread, as long as that lives. Opening a file then waits for the writes that a killed process has left in its ring.
     ///
     /// # Errors
-    /// Why there is no `io_uring` for this process (containers often forbid it): nothing has changed then.
+    /// Why there is no `io_uring` for this process (containers often forbid it). Workers then do all operations.
     pub fn do_without_threads(&mut self) -> io::Result<OwnedFd> {
+        self.files.may_have_ring_writes = true;
         let ring = Ring::new()?;
         let descriptor = ring.as_fd().try_clone_to_owned()?;
         self.ring = Some(ring);

@@ -62,6 +62,8 @@ pub(crate) struct FileTable {
     /// Only files below this folder are ever closed.
     closable: Option<PathBuf>,
     pub(crate) files_max: fn() -> usize,
+    /// Whether an earlier process may have written the files through a ring.
+    pub(crate) may_have_ring_writes: bool,
     /// The closable files that are open, each with the time of the last look at it, oldest first.
     open: VecDeque<(FileId, Duration)>,
     leaving: Vec<FileId>,
@@ -83,6 +85,7 @@ impl FileTable {
             id_next: Arc::new(AtomicU32::new(1)),
             closable: None,
             files_max: descriptors::files_max,
+            may_have_ring_writes: false,
             open: VecDeque::new(),
             leaving: Vec::new(),
             needed: VecDeque::new(),
@@ -106,6 +109,7 @@ impl FileTable {
             id_next: Arc::clone(&self.id_next),
             closable: self.closable.clone(),
             files_max: || 0,
+            may_have_ring_writes: self.may_have_ring_writes,
             ..FileTable::new(Arc::clone(&self.waker))
         }
     }
@@ -121,6 +125,9 @@ impl FileTable {
             return Ok(*id);
         }
         let file = self.open_for_call(path)?;
+        if self.may_have_ring_writes {
+            file.wait_for_earlier_writes();
+        }
         let id = FileId(self.id_next.fetch_add(1, Ordering::Relaxed));
         assert!(id.0 < u32::MAX, "files are opened fewer than 2^32 times");
         let identity = file.identity();

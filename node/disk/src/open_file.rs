@@ -2,7 +2,9 @@
 
 use crate::aligned::{ALIGNMENT, AlignedBuffer};
 use bytes::Bytes;
-use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, fcntl_setfl, fdatasync};
+use rustix::fs::{
+    Advice, FallocateFlags, OFlags, SeekFrom, fadvise, fallocate, fcntl_setfl, fdatasync, seek,
+};
 use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev};
 use smallvec::SmallVec;
 use std::fs::File;
@@ -140,6 +142,17 @@ impl OpenFile {
 
     pub(crate) fn identity(&self) -> Identity {
         self.identity
+    }
+
+    /// Waits for direct writes that a killed process has left at the device. The kernel frees that process's locks first, so such a
+    /// write could otherwise land on newer data. On ext4 and XFS, `fallocate` waits for them. Within existing data it allocates nothing.
+    pub(crate) fn wait_for_earlier_writes(&self) {
+        if let Ok(offset) = seek(&self.buffered, SeekFrom::Data(0)) {
+            // A full disk fails it only after the wait, and other errors show at the file's next use.
+            let _ = retry_interrupted(|| {
+                fallocate(&self.buffered, FallocateFlags::KEEP_SIZE, offset, 1)
+            });
+        }
     }
 
     /// Whether it was changed through these descriptors since its last sync.
