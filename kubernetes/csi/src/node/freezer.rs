@@ -151,7 +151,7 @@ impl Requests<'_> {
         }
         // The claim keeps the volume from being mounted or unmounted meanwhile.
         let claim = || Ok::<_, Status>(self.machine.claim(volume));
-        let _claim = waiting::until(waiting::USUAL, claim, |it| {
+        let claim = waiting::until(waiting::USUAL, claim, |it| {
             it.is_ok() || !self.is_requested(volume, token)
         })??;
         let mut ours = None;
@@ -176,13 +176,16 @@ impl Requests<'_> {
             );
             Ok::<_, Status>(answer.join().unwrap_or(Ok(()))?)
         })?;
+        drop(claim);
         self.remove_labels(volume, token)
     }
 
     /// Finishes the freeze of a driver that has crashed. Its controller may still rely on it.
     fn resume(&self, volume: &str, token: &str) -> Result<(), Status> {
-        let _claim = self.machine.claim(volume);
+        let claim = self.machine.claim(volume);
         self.thaw_when_due(volume, token, Mounted::find(self.machine, volume)?)?;
+        // A thawed volume can be unmounted without waiting for the cluster.
+        drop(claim);
         self.remove_labels(volume, token)
     }
 
