@@ -109,13 +109,14 @@ pub(super) fn cause() -> Cause {
 }
 
 /// Why a command is given at this time, in nanoseconds. Only those get it whose time matters: two restores are told apart by their times,
-/// and a deleted volume expires by the wall clock.
+/// and so are attachments that get the same revision before and after a rollback. A deleted volume expires by the wall clock.
 pub fn cause_of(command: &Command, now: u64) -> Cause {
+    use isthmus_catalog::VolumeCommand::{Attach, Discard, HandOver, Publish, TakeOver};
     let at_ms = match command {
         Command::Snapshot(_) | Command::Job(_) => now / crate::schedule::MILLISECOND,
-        Command::Volume(isthmus_catalog::VolumeCommand::Discard { .. }) => {
-            crate::clock::wall_ms(now)
-        }
+        Command::Volume(
+            Discard { .. } | Attach { .. } | TakeOver { .. } | HandOver { .. } | Publish { .. },
+        ) => crate::clock::wall_ms(now),
         _ => 0,
     };
     Cause { at_ms, ..cause() }
