@@ -1,6 +1,7 @@
 //! Members whose disks go back in time, and the two cases in which kvdb may then lose what it had committed (decision 9): all voters
 //! that held it went back, or one that went back called the roll in vain.
 
+use super::generations::folder;
 use super::shared_disk::SharedDisk;
 use super::{Group, Output};
 use isthmus_catalog::Finding;
@@ -23,6 +24,8 @@ pub struct MemberCopy {
 struct CopyPoint {
     taken: u64,
     applied: Option<u64>,
+    /// The last committed revision on the copy. A member with a slow disk has applied more.
+    stored_revision: u64,
     is_of_learner: bool,
 }
 
@@ -46,14 +49,19 @@ pub(super) struct Past {
 impl Group {
     /// Takes a snapshot of a member's disk, whether it runs or not.
     pub fn copy_disk(&mut self, index: usize) -> MemberCopy {
+        let member = &self.members[index];
+        let disk = member.disk.snapshot(self.random.next_u64());
+        // Reading a store writes to its disk, so this reads a second copy.
+        let stored = isthmus_kvdb::remains(&mut disk.snapshot(0), &folder(&member.lineage));
         MemberCopy {
-            disk: self.members[index].disk.snapshot(self.random.next_u64()),
+            disk,
             point: CopyPoint {
                 taken: self.now(),
                 applied: self
                     .metrics(index)
                     .and_then(|it| it.last_applied)
                     .max(self.members[index].past.applied),
+                stored_revision: stored.map_or(0, |it| it.catalog.revision),
                 is_of_learner: !self.voters.contains(&self.members[index].node),
             },
         }
@@ -94,9 +102,11 @@ impl Group {
         let copies = || self.members.iter().filter_map(|it| it.past.copied);
         let newest = copies().max_by_key(|it| (it.taken, it.is_of_learner));
         let furthest = copies().max_by_key(|it| (it.applied, !it.is_of_learner));
+        let fullest = copies().max_by_key(|it| (it.stored_revision, !it.is_of_learner));
         self.may_fork |= newest
             .into_iter()
             .chain(furthest)
+            .chain(fullest)
             .any(|it| it.is_of_learner);
     }
 
