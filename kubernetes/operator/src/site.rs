@@ -31,7 +31,7 @@ pub struct Site {
 /// Where a Kubernetes cluster is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// What tells its storage cluster from any other.
+    /// The name of its storage cluster, and the millisecond in which that was formed.
     pub storage: String,
     /// The ID by which peers know that cluster; empty if it has not told.
     pub storage_id: String,
@@ -39,6 +39,16 @@ pub struct Place {
     pub domain: String,
     /// Whether that domain was active when the storage last answered.
     pub is_active: bool,
+}
+
+impl Place {
+    /// Whether both use one storage cluster. A script may form two at once, so their IDs decide where both are known.
+    pub fn shares_storage_with(&self, other: &Place) -> bool {
+        match self.storage_id.is_empty() || other.storage_id.is_empty() {
+            true => self.storage == other.storage,
+            false => self.storage_id == other.storage_id,
+        }
+    }
 }
 
 impl Site {
@@ -96,4 +106,25 @@ pub async fn static_copy(
     let schedules = cluster.within::<MigrationSchedule>(&namespace_of(schedule));
     let found = schedules.get_opt(&schedule.name_any()).await?;
     Ok(found.filter(MigrationSchedule::is_static_copy))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn storage_clusters_of_one_name_and_millisecond_differ_by_their_ids() {
+        let place = |storage: &str, id: &str| Place {
+            storage: storage.to_owned(),
+            storage_id: id.to_owned(),
+            domain: "site-a".to_owned(),
+            is_active: true,
+        };
+        let here = place("isthmus/5", "aa");
+        assert!(here.shares_storage_with(&place("isthmus/5", "aa")));
+        assert!(!here.shares_storage_with(&place("isthmus/5", "bb")));
+        // An older operator reports no ID.
+        assert!(here.shares_storage_with(&place("isthmus/5", "")));
+        assert!(!here.shares_storage_with(&place("isthmus/6", "")));
+    }
 }

@@ -17,7 +17,7 @@ pub async fn other_storage(
         there => there?,
     };
     match (site.place(), there) {
-        (Some(here), Some(there)) if here.storage == there.storage => Ok(None),
+        (Some(here), Some(there)) if here.shares_storage_with(&there) => Ok(None),
         (Some(_), Some(there)) if there.storage_id.is_empty() => Err(Error::Refused(
             "the other cluster uses another storage cluster, and does not report its ID; update its operator, or point both operators' --api at the same one".to_owned(),
         )),
