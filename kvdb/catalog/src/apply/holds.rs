@@ -20,9 +20,11 @@ impl Catalog {
         owner: Option<WorkOwner>,
     ) -> Result<Outcome, Refusal> {
         check_name("hold", tag)?;
-        let member = (self.snapshots.get(&id)).and_then(|it| it.members.keys().next());
-        let member = member.ok_or_else(|| Refusal::UnknownSnapshot(id.to_string()))?;
-        let (record, _) = self.image(id, *member)?;
+        let record = self.snapshots.get(&id);
+        let record = record.ok_or_else(|| Refusal::UnknownSnapshot(id.to_string()))?;
+        for member in record.members.keys() {
+            self.image(id, *member)?;
+        }
         if record.holds.contains_key(tag) {
             return Ok(Outcome::done(false));
         }

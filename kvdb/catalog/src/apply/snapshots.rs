@@ -393,7 +393,13 @@ impl Catalog {
         let name = &record.name;
         let cut = record.members.get(&volume).and_then(|it| it.cut);
         Err(Refusal::Invalid(match (&record.state, cut) {
-            (SnapshotState::Ready, Some(cut)) => return Ok((record, cut)),
+            (SnapshotState::Ready, Some(cut)) => match self.job_creating(volume, id) {
+                None => return Ok((record, cut)),
+                Some(job) => format!(
+                    "snapshot {name} has no data of volume {}, which job {job} is creating: wait until that has ended, see domain-ctl describe job {job}",
+                    self.volume(volume)?.name
+                ),
+            },
             (SnapshotState::Ready, None) => format!(
                 "snapshot {name} does not cover volume {}: see domain-ctl describe snapshot {name}",
                 self.volume(volume)?.name

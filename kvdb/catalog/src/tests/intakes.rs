@@ -1,5 +1,6 @@
 //! Restores whose content comes from outside.
 
+use super::clones::clone;
 use super::jobs::{FIRST, cancel};
 use super::snapshots::{Word, take, word};
 use super::*;
@@ -138,6 +139,35 @@ impl Cluster {
         assert_eq!(restore.to, restore.before);
         self.done(word(&self.catalog, Word::Restored, restore.to, DEMO));
     }
+}
+
+#[test]
+fn the_empty_image_of_a_new_volume_is_not_held_or_cloned() {
+    let mut cluster = Cluster::receiving_data(backup());
+    let snapshot = cluster.demo().restore.unwrap().before;
+    let hold = || {
+        let tag = "keep".to_owned();
+        Command::Snapshot(SnapshotCommand::Hold { snapshot, tag })
+    };
+    // Version 0.3 accepts it, and all nodes must decide alike.
+    let released = cluster.catalog.clone();
+    cluster.done(hold());
+    cluster.catalog = released;
+
+    cluster.catalog.level = Level::FOURTH;
+    for command in [hold(), clone("copy", snapshot, NEW)] {
+        let refusal = cluster.refused(command).to_string();
+        assert!(refusal.contains("has no data of volume new"), "{refusal}");
+    }
+    cluster.done(clone("copy", snapshot, DEMO));
+    cluster.finish_intake();
+    cluster.done(hold());
+    assert!(
+        cluster.catalog.snapshots[&snapshot]
+            .members
+            .keys()
+            .eq([&DEMO])
+    );
 }
 
 #[test]

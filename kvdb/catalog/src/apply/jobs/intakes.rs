@@ -9,6 +9,7 @@ use crate::answer::{Answer, Refusal};
 use crate::apply::snapshots::Taker;
 use crate::apply::{Outcome, check_name, cut};
 use crate::command::{Cause, IntakeStep};
+use crate::level::Level;
 use crate::record::{
     Catalog, Destination, Intake, IntakePlan, IntakeSource, IntakeVolume, JobId, JobKind,
     JobOutcome, JobRecord, JobStage, Lineage, PlannedVolume, Provenance, RestoreCourse,
@@ -469,6 +470,18 @@ impl Catalog {
                 (job.stage, job.fence) = (JobStage::Reverting, job.fence.saturating_add(1));
             });
         }
+    }
+
+    /// The job that creates the volume, if this snapshot is from before its first write. That empty image is no version of the volume's
+    /// data, so nothing may copy it or keep it beyond the job.
+    pub(in crate::apply) fn job_creating(
+        &self,
+        id: VolumeId,
+        snapshot: SnapshotId,
+    ) -> Option<JobId> {
+        let (job, intake) = self.intake_of(id)?;
+        let is_empty = intake.volumes[&id].is_new && self.volumes[&id].restore?.before == snapshot;
+        (is_empty && self.level >= Level::FOURTH).then_some(job)
     }
 
     pub(in crate::apply) fn check_not_receiving(&self, id: VolumeId) -> Result<(), Refusal> {
