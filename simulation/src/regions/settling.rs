@@ -12,7 +12,7 @@ use super::world::{ENDS, Handle, World};
 use isthmus_advice::last_copy;
 use isthmus_catalog::{
     Catalog, Command, DomainState, JobCommand, JobId, JobKind, JobOutcome, JobRecord,
-    ScheduleCommand, VolumeCommand,
+    ProtectionCommand, ScheduleCommand, VolumeCommand,
 };
 use isthmus_engine::VolumeId;
 use isthmus_runtime::sleep;
@@ -39,6 +39,8 @@ pub async fn run(world: &Handle) {
         })
     };
     let is_healed = heals().await
+        || (tokio::join!(east.cancel_demotion(), west.cancel_demotion()) != (false, false)
+            && heals().await)
         || (tokio::join!(east.flatten_again(), west.flatten_again()) != (false, false)
             && heals().await)
         || (tokio::join!(east.delete_lost_clones(), west.delete_lost_clones()) != (false, false)
@@ -139,6 +141,17 @@ impl World {
 }
 
 impl Operator {
+    /// Returns whether this cluster was demoted. Until that ends, it refuses to delete a volume that has lost all its replicas.
+    async fn cancel_demotion(&self) -> bool {
+        let end = self.end;
+        let is_demoted = move |it: &mut World| it.protection(end).is_some_and(|it| it.is_demoted);
+        let is_demoted = self.world.with(is_demoted).await;
+        if is_demoted {
+            insist(|| self.command(ProtectionCommand::CancelRelocation)).await;
+        }
+        is_demoted
+    }
+
     /// A clone may need a flatten job to get in sync, and the leader begins none for an hour after the operator has cancelled one. Returns
     /// whether there is such a clone.
     async fn flatten_again(&self) -> bool {

@@ -26,12 +26,7 @@ pub async fn settle(east: &Operator, west: &Operator) -> Option<()> {
         {
             insist(|| operator.command(ProtectionCommand::Suspend(false))).await;
         }
-        if world
-            .with(move |it| it.protection(end).is_some_and(|it| it.is_demoted))
-            .await
-        {
-            insist(|| operator.command(ProtectionCommand::CancelRelocation)).await;
-        }
+        operator.cancel_demotion().await;
     }
     until_roles_rest(world).await?;
     tokio::join!(east.check_claimed_point(), west.check_claimed_point());
