@@ -1,17 +1,14 @@
-//! What the benches are made of: servers whose CPU time is counted, fio's jobs and figures, the floor, many volumes, and tables.
+//! What the benches are made of: servers whose CPU time is counted, disks, many volumes, and tables.
 //!
-//! Reading order: [`server`], [`floor`], [`bare`], [`slow_disk`], [`table`], [`picture`], [`volumes`], [`growth`], [`foreground`], [`kvdb_member`],
-//! [`kvdb_rivals`], [`snapshots`], [`qcow2`], [`drbd`], [`device`], [`postgres`].
+//! Reading order: [`server`], [`slow_disk`], [`free_flushes`], [`table`], [`picture`], [`volumes`], [`growth`], [`foreground`],
+//! [`snapshots`], [`qcow2`], [`drbd`], [`device`], [`postgres`].
 
-pub mod bare;
 mod ceph;
 pub mod device;
 pub mod drbd;
-pub mod floor;
 pub mod foreground;
+pub mod free_flushes;
 pub mod growth;
-pub mod kvdb_member;
-pub mod kvdb_rivals;
 pub mod picture;
 pub mod postgres;
 pub mod process;

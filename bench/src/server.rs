@@ -1,12 +1,10 @@
 //! The servers that are compared, each a few processes whose CPU time is counted.
 
-use crate::bare::Layout;
 use crate::ceph;
 use crate::process::{Killed, READY_WITHIN, spawn};
 use anyhow::Context;
 use std::fs;
 use std::net::TcpStream;
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tests::cluster::{Cluster, Node};
@@ -21,55 +19,20 @@ const PORTS_FROM: u16 = 20_820;
 pub enum Rival {
     /// qemu's quorum driver over two `nbdkit` servers that make each write durable: durable at both.
     QuorumDurable,
-    /// The same without that: in the page cache of both.
-    QuorumCached,
     /// Ceph's block device with two OSDs: durable at both.
     Ceph,
-    /// `qemu-nbd` with `directsync`: one copy, durable.
-    OneDurable,
-    /// `nbdkit`: one copy, in the page cache.
-    OneCached,
-    /// Nothing but a sync at each site: [`bare`](crate::bare).
-    Bare(Layout),
 }
 
 impl Rival {
     /// All of them.
-    pub const ALL: [Rival; 8] = [
-        Rival::QuorumDurable,
-        Rival::QuorumCached,
-        Rival::Ceph,
-        Rival::OneDurable,
-        Rival::OneCached,
-        Rival::Bare(Layout::Log),
-        Rival::Bare(Layout::Journal),
-        Rival::Bare(Layout::InPlace),
-    ];
+    pub const ALL: [Rival; 2] = [Rival::QuorumDurable, Rival::Ceph];
 
     /// For people, and on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Rival::QuorumDurable => "quorum-ds",
-            Rival::QuorumCached => "quorum-wb",
             Rival::Ceph => "ceph",
-            Rival::OneDurable => "qemu-nbd-ds",
-            Rival::OneCached => "nbdkit",
-            Rival::Bare(Layout::Log) => "bare-log",
-            Rival::Bare(Layout::Journal) => "bare-journal",
-            Rival::Bare(Layout::InPlace) => "bare-in-place",
-        }
-    }
-
-    /// What is promised when a write is answered.
-    #[must_use]
-    pub fn promise(self) -> &'static str {
-        match self {
-            Rival::QuorumDurable | Rival::Ceph => "durable at both",
-            Rival::QuorumCached => "in the caches of both",
-            Rival::OneDurable => "durable, one copy",
-            Rival::OneCached => "in the cache, one copy",
-            Rival::Bare(_) => "durable at both; reads give zeroes",
         }
     }
 
@@ -77,11 +40,8 @@ impl Rival {
     #[must_use]
     pub fn programs(self) -> &'static [&'static str] {
         match self {
-            Rival::QuorumDurable | Rival::QuorumCached => &["nbdkit", "qemu-storage-daemon"],
+            Rival::QuorumDurable => &["nbdkit", "qemu-storage-daemon"],
             Rival::Ceph => &["ceph-mon", "ceph-mgr", "ceph-osd", "ceph", "rbd"],
-            Rival::OneDurable => &["qemu-nbd"],
-            Rival::OneCached => &["nbdkit"],
-            Rival::Bare(_) => &[],
         }
     }
 }
@@ -127,11 +87,10 @@ impl Server {
             Ok(image)
         };
         let (processes, uri) = match rival {
-            Rival::QuorumDurable | Rival::QuorumCached => {
-                let durable = rival == Rival::QuorumDurable;
+            Rival::QuorumDurable => {
                 let processes = vec![
-                    nbdkit(&image("first")?, first, durable)?,
-                    nbdkit(&image("second")?, second, durable)?,
+                    nbdkit(&image("first")?, first)?,
+                    nbdkit(&image("second")?, second)?,
                     quorum([first, second], front)?,
                 ];
                 (processes, format!("nbd://127.0.0.1:{front}/demo"))
@@ -140,34 +99,6 @@ impl Server {
                 let (processes, configuration) = ceph::start(folder, first, bytes)?;
                 (processes, format!("{RBD}{}", configuration.display()))
             }
-            Rival::OneDurable => {
-                // Over TCP it would wait for acknowledgements, since it never sets TCP_NODELAY.
-                let socket = folder.join("socket");
-                let mut command = Command::new("qemu-nbd");
-                command.args(["-f", "raw", "--persistent", "--shared=8"]);
-                command.args(["--cache=directsync", "--aio=threads", "-k"]);
-                command.arg(&socket).arg(image("image")?);
-                let process = spawn(&mut command, || UnixStream::connect(&socket).is_ok())?;
-                let uri = format!("nbd+unix:///?socket={}", socket.display());
-                (vec![process], uri)
-            }
-            Rival::Bare(_) => {
-                let site = |name: &str, ports: &[u16]| {
-                    let program = std::env::current_exe()?.with_file_name("bench-bare");
-                    let mut command = Command::new(program);
-                    command.arg(rival.name()).arg(folder.join(name));
-                    command.arg(bytes.to_string());
-                    spawn(command.args(ports.iter().map(u16::to_string)), || {
-                        listens(ports[0])
-                    })
-                };
-                let processes = vec![site("second", &[second])?, site("first", &[first, second])?];
-                (processes, format!("nbd://127.0.0.1:{first}/"))
-            }
-            Rival::OneCached => (
-                vec![nbdkit(&image("image")?, first, false)?],
-                format!("nbd://127.0.0.1:{first}/"),
-            ),
         };
         Ok(Server::Rival(processes, uri))
     }
@@ -199,16 +130,11 @@ impl Server {
     }
 }
 
-fn nbdkit(image: &Path, port: u16, durable: bool) -> anyhow::Result<Killed> {
+fn nbdkit(image: &Path, port: u16) -> anyhow::Result<Killed> {
     let mut command = Command::new("nbdkit");
     command.args(["-f", "-i", "127.0.0.1", "-p", &port.to_string()]);
-    if durable {
-        command.arg("--filter=fua");
-    }
-    command.arg("file").arg(image);
-    if durable {
-        command.arg("fuamode=force");
-    }
+    command.args(["--filter=fua", "file"]);
+    command.arg(image).arg("fuamode=force");
     spawn(&mut command, || listens(port))
 }
 

@@ -61,7 +61,7 @@ impl Job {
 }
 
 /// The jobs of every comparison.
-pub const JOBS: [Job; 8] = [
+pub const JOBS: [Job; 10] = [
     Job::new("4 KiB random write, depth 1", "randwrite", 4096, 1),
     Job::new("4 KiB random write, depth 32", "randwrite", 4096, 32),
     Job::new(
@@ -76,6 +76,8 @@ pub const JOBS: [Job; 8] = [
     Job::new("4 KiB random, 70 % reads, depth 16", "randrw", 4096, 16),
     Job::new("128 KiB sequential write, depth 8", "write", 131_072, 8),
     Job::new("128 KiB sequential read, depth 8", "read", 131_072, 8),
+    Job::new("128 KiB random write, depth 8", "randwrite", 131_072, 8),
+    Job::new("1 MiB sequential write, depth 8", "write", 1 << 20, 8),
 ];
 
 /// What came of a job. Times are in microseconds, of all its requests (a write and its flush are one).

@@ -1,12 +1,13 @@
 //! Compares a cluster of ours with other servers, by the same fio jobs on the same machine and disk, in turn, and prints one table in
 //! Markdown: medians over the repetitions.
 //!
-//! `bench-compare [--picture FILE] [--other ISTHMUSD] [--slow-disks MB/S] [SECONDS [REPETITIONS [RIVAL...]]]`: how long each job runs (5 by default), how often (3), and against
+//! `bench-compare [--picture FILE] [--other ISTHMUSD] [--slow-disks MB/S] [--free-flushes] [SECONDS [REPETITIONS [RIVAL...]]]`: how long each job runs (5 by default), how often (3), and against
 //! whom (all that are installed). The picture is an SVG. `--other` adds a cluster of another build, such as the one before a change.
 //! `--slow-disks` limits what each process may write, once the volumes are filled, and runs only the jobs that write.
+//! `--free-flushes` puts all servers on a device in memory that needs no flushes.
 
 use anyhow::{Context, bail};
-use bench::floor::{self, Floor};
+use bench::free_flushes::FreeFlushes;
 use bench::picture;
 use bench::server::{Rival, Server};
 use bench::slow_disk::SlowDisk;
@@ -16,12 +17,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tests::cluster::config::Timing;
-use tests::cluster::{Cluster, Node, Options};
+use tests::cluster::{Cluster, Options};
 use tests::fio::{self, JOBS, Job, Place};
-use tests::{binaries, tool, verify};
+use tests::{binaries, tool};
 
 const VOLUME_BYTES: u64 = 1 << 30;
-const PROBE: Duration = Duration::from_secs(2);
 
 struct Wishes {
     time: Duration,
@@ -31,6 +31,7 @@ struct Wishes {
     other: Option<PathBuf>,
     /// In bytes a second.
     slow_disks: Option<u64>,
+    has_free_flushes: bool,
     jobs: Vec<Job>,
 }
 
@@ -55,6 +56,7 @@ impl Wishes {
             slow_disks =
                 Some(u64::from(rate.context("--slow-disks takes MB a second")?) * 1_000_000);
         }
+        let has_free_flushes = words.next_if_eq("--free-flushes").is_some();
         let is_run = |job: &Job| slow_disks.is_none() || job.pattern.ends_with("write");
         let jobs = JOBS.into_iter().filter(is_run).collect();
         let mut number = |what: &str, usual: u64| match words.next() {
@@ -95,6 +97,7 @@ impl Wishes {
             picture,
             other,
             slow_disks,
+            has_free_flushes,
             jobs,
         })
     }
@@ -102,6 +105,14 @@ impl Wishes {
 
 fn main() -> anyhow::Result<()> {
     let wishes = Wishes::read()?;
+    let device = wishes
+        .has_free_flushes
+        .then(FreeFlushes::mount)
+        .transpose()?;
+    if let Some(device) = &device {
+        // SAFETY: no other thread runs yet.
+        unsafe { std::env::set_var("TMPDIR", device.folder()) };
+    }
     let options = Options {
         timing: Timing::USUAL,
         ..Options::with_volume(VOLUME_BYTES)
@@ -113,7 +124,6 @@ fn main() -> anyhow::Result<()> {
         .map(|_| tempfile::tempdir())
         .collect::<Result<_, _>>()?;
     let cluster = Cluster::start(&options);
-    let endpoint = cluster.nbd(Node::A1);
     let held = Server::beside(&cluster, "held");
     let mut servers = vec![
         (
@@ -136,7 +146,7 @@ fn main() -> anyhow::Result<()> {
     }
     for (rival, folder) in wishes.rivals.iter().zip(&folders) {
         let server = Server::rival(*rival, folder.path(), VOLUME_BYTES)?;
-        servers.push((rival.name(), rival.promise(), server));
+        servers.push((rival.name(), "durable at both", server));
     }
     for (name, _, server) in &servers {
         eprintln!("filling {name}");
@@ -144,25 +154,16 @@ fn main() -> anyhow::Result<()> {
     }
     // What the caches still hold of that would go to the disk beside the first jobs.
     rustix::fs::sync();
-    let probes = tempfile::tempdir()?;
-    let mut client = verify::open(&endpoint, "demo", Duration::from_secs(10));
-    let floor = Floor {
-        request_us: floor::empty_request(&mut client, PROBE)?,
-        round_trip_us: floor::round_trip(probes.path(), PROBE)?,
-        append_us: floor::append(probes.path(), PROBE)?,
-    };
-    client.close();
-    let two_copies = floor::two_copies(probes.path(), PROBE)?;
     let mut limits = Vec::new();
     if let Some(rate) = wishes.slow_disks {
         let processes: BTreeSet<u32> = servers.iter().flat_map(|it| it.2.processes()).collect();
         for process in processes {
-            limits.push(SlowDisk::impose(process, probes.path(), rate)?);
+            limits.push(SlowDisk::impose(process, &std::env::temp_dir(), rate)?);
         }
     }
     let columns = measure(&wishes, &servers)?;
     drop(limits);
-    print(&wishes, (&floor, two_copies), &columns)
+    print(&wishes, &columns)
 }
 
 fn place(server: &Server) -> Place<'_> {
@@ -214,11 +215,7 @@ fn measure(
         .collect())
 }
 
-fn print(
-    wishes: &Wishes,
-    (floor, two_copies): (&Floor, f64),
-    columns: &[Column],
-) -> anyhow::Result<()> {
+fn print(wishes: &Wishes, columns: &[Column]) -> anyhow::Result<()> {
     let commit = tool::attempt(
         "git",
         &[
@@ -242,25 +239,9 @@ fn print(
     for column in columns {
         println!("* {}: {}", column.name, column.promise);
     }
-    println!(
-        "\nfloor of a write, depth 1: {:.0} µs (empty NBD request {:.0}, round trip {:.0}, synced append {:.0}); ours {:.0} µs, {:.2} of it\n",
-        floor.sum_us(),
-        floor.request_us,
-        floor.round_trip_us,
-        floor.append_us,
-        columns[0].rows[0].figures.median_us,
-        columns[0].rows[0].figures.median_us / floor.sum_us()
-    );
-    println!(
-        "the disk alone takes two copies of {:.0} MB/s\n",
-        two_copies / 1e6
-    );
-    println!("{}", table::markdown(&wishes.jobs, columns));
+    println!("\n{}", table::markdown(&wishes.jobs, columns));
     if let Some(file) = &wishes.picture {
-        // A bare server is an experiment, and no choice for a user.
-        let usable = columns.iter().filter(|it| !it.name.starts_with("bare"));
-        let usable: Vec<Column> = usable.cloned().collect();
-        fs::write(file, picture::svg(&title, &wishes.jobs, &usable))
+        fs::write(file, picture::svg(&title, &wishes.jobs, columns))
             .with_context(|| format!("can't write {}", file.display()))?;
     }
     Ok(())

@@ -4,7 +4,6 @@
 //! `bench-link [SECONDS [ROUND-TRIP-MS...]]`: how long each job runs (4 by default), and the round trips (0 2 5 10).
 
 use anyhow::Context;
-use bench::floor;
 use std::time::Duration;
 use tests::cluster::config::Timing;
 use tests::cluster::{Cluster, Node, Options};
@@ -45,37 +44,16 @@ fn main() -> anyhow::Result<()> {
         bytes: VOLUME_BYTES,
     };
     fio::fill(&place)?;
-    println!(
-        "| round trip ms | 4 KiB over plain TCP µs | job | requests/s | p50 µs | beyond plain TCP µs | p99 µs | of depth / round trip | plain TCP and one sync, the same |"
-    );
-    println!("| ---: | ---: | --- | ---: | ---: | ---: | ---: | ---: | ---: |");
-    let namespaces = (cluster.namespace(Node::A1)).zip(cluster.namespace(Node::B1));
-    let (here, there) = namespaces.context("the nodes are in namespaces")?;
-    let address = cluster.addresses(Node::B1).peer().ip();
+    println!("| round trip ms | job | requests/s | p50 µs | p99 µs |");
+    println!("| ---: | --- | ---: | ---: | ---: |");
     for milliseconds in round_trips {
         let condition = Condition::slow(Duration::from_millis(*milliseconds) / 2);
         cluster.set_link(Node::A1, Node::B1, condition);
-        let plain_us = floor::over_link(here, there, address, Duration::from_secs(1))?;
         for job in JOBS.iter().filter(|job| writes_blocks(job)) {
             let figures = fio::run(&place, job, Some(Duration::from_secs(seconds)))?;
-            let way = (here, there, address);
-            let plain = floor::durable_over_link(way, job.depth as usize, Duration::from_secs(1))?;
-            let share = |per_second: f64| match milliseconds {
-                0 => String::new(),
-                _ => {
-                    let share = per_second * *milliseconds as f64 / 1000.0 / f64::from(job.depth);
-                    format!("{:.0} %", share * 100.0)
-                }
-            };
             println!(
-                "| {milliseconds} | {plain_us:.0} | {} | {:.0} | {:.0} | {:.0} | {:.0} | {} | {} |",
-                job.name,
-                figures.per_second,
-                figures.median_us,
-                figures.median_us - plain_us,
-                figures.high_us,
-                share(figures.per_second),
-                share(plain)
+                "| {milliseconds} | {} | {:.0} | {:.0} | {:.0} |",
+                job.name, figures.per_second, figures.median_us, figures.high_us
             );
         }
     }
@@ -83,5 +61,5 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn writes_blocks(job: &Job) -> bool {
-    job.pattern == "randwrite"
+    job.pattern == "randwrite" && job.bytes == 4096
 }

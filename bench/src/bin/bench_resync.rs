@@ -4,7 +4,6 @@
 //! `bench-resync [-o json] [GIB [CLIENTS]]`: how much is overwritten (2), and how many clients write random blocks, one each at a time (4).
 
 use anyhow::{Context, bail, ensure};
-use bench::floor;
 use bench::foreground::{Foreground, Seen};
 use bench::server::used_us;
 use isthmus_api::{ReplicaState, Volume};
@@ -21,7 +20,6 @@ const DEGRADED_WITHIN: Duration = Duration::from_secs(20);
 const RESYNCED_WITHIN: Duration = Duration::from_secs(600);
 /// How long clients work before and after, to compare with.
 const QUIET: Duration = Duration::from_secs(5);
-const PROBE: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(20);
 const SHOWN_EVERY: Duration = Duration::from_secs(5);
 
@@ -61,11 +59,6 @@ fn main() -> anyhow::Result<()> {
     };
     let (bytes, clients) = (number(0, 2)? << 30, number(1, 4)? as usize);
 
-    let probes = tempfile::tempdir()?;
-    eprintln!("probing the disk and the link");
-    let disk_rate = floor::disk_rate(probes.path(), bytes.min(1 << 30))?;
-    let link_rate = floor::link_rate(probes.path(), PROBE)?;
-
     let mut options = Options::with_volume(bytes);
     options.timing = Timing::USUAL;
     let mut cluster = Cluster::start(&options);
@@ -92,11 +85,10 @@ fn main() -> anyhow::Result<()> {
     let times = foreground.end()?;
     let seen = [times.seen(&quiet)?, times.seen(&busy.when)?];
     client.close();
-    let rates = [disk_rate, link_rate];
     if as_json {
-        print_json(bytes, clients, rates, [&alone, &busy], seen);
+        print_json(bytes, clients, [&alone, &busy], seen);
     } else {
-        print_table(bytes, clients, rates, [&alone, &busy], seen);
+        print_table(bytes, clients, [&alone, &busy], seen);
     }
     Ok(())
 }
@@ -172,31 +164,18 @@ fn look(cluster: &Cluster) -> anyhow::Result<Volume> {
     http::get(cluster.addresses(Node::A1).api(), "/v1/volumes/demo")
 }
 
-fn print_table(
-    bytes: u64,
-    clients: usize,
-    rates: [f64; 2],
-    resyncs: [&Resync; 2],
-    seen: [Seen; 2],
-) {
+fn print_table(bytes: u64, clients: usize, resyncs: [&Resync; 2], seen: [Seen; 2]) {
     let gigabytes = bytes as f64 / 1e9;
-    println!(
-        "disk {:.0} MB/s (buffered writes, synced at the end), link {:.0} MB/s (encrypted, pieces of 256 KiB); {gigabytes:.2} GB overwritten\n",
-        rates[0] / 1e6,
-        rates[1] / 1e6
-    );
-    println!(
-        "| resync | until it began, s | took s | MB/s | of the smaller of disk and link | CPU of both sites, s per GB |"
-    );
-    println!("| --- | ---: | ---: | ---: | ---: | ---: |");
+    println!("{gigabytes:.2} GB overwritten\n");
+    println!("| resync | until it began, s | took s | MB/s | CPU of both sites, s per GB |");
+    println!("| --- | ---: | ---: | ---: | ---: |");
     for (name, resync) in ["alone", "with clients"].into_iter().zip(resyncs) {
         let rate = bytes as f64 / resync.seconds();
         println!(
-            "| {name} | {:.1} | {:.1} | {:.0} | {:.0} % | {:.2} |",
+            "| {name} | {:.1} | {:.1} | {:.0} | {:.2} |",
             resync.beforehand.as_secs_f64(),
             resync.seconds(),
             rate / 1e6,
-            rate / rates[0].min(rates[1]) * 100.0,
             resync.processor_us / 1e6 / gigabytes,
         );
     }
@@ -215,7 +194,7 @@ fn print_table(
     }
 }
 
-fn print_json(bytes: u64, clients: usize, rates: [f64; 2], resyncs: [&Resync; 2], seen: [Seen; 2]) {
+fn print_json(bytes: u64, clients: usize, resyncs: [&Resync; 2], seen: [Seen; 2]) {
     let resyncs: Vec<_> = resyncs
         .iter()
         .map(|resync| json!({ "seconds": resync.seconds(), "processor_us": resync.processor_us }))
@@ -228,7 +207,6 @@ fn print_json(bytes: u64, clients: usize, rates: [f64; 2], resyncs: [&Resync; 2]
         "{}",
         json!({
             "bytes": bytes, "clients": clients,
-            "disk_bytes_per_second": rates[0], "link_bytes_per_second": rates[1],
             "alone": resyncs[0], "beside": resyncs[1],
             "clients_in_sync": seen[0], "clients_during_resync": seen[1],
         })
