@@ -15,8 +15,13 @@ pub(crate) struct AlignedBuffer {
 }
 
 impl AlignedBuffer {
-    /// The parts one behind the other, in memory that starts at a multiple of [`ALIGNMENT`].
-    pub(crate) fn gather(&mut self, parts: &[Bytes]) -> &[u8] {
+    /// The parts one behind the other, in memory that starts at a multiple of [`ALIGNMENT`]. A single part that does so is not copied.
+    pub(crate) fn gather<'a>(&'a mut self, parts: &'a [Bytes]) -> &'a [u8] {
+        if let [only] = parts
+            && only.as_ptr().addr().is_multiple_of(ALIGNMENT)
+        {
+            return only;
+        }
         let length: usize = parts.iter().map(Bytes::len).sum();
         let needed = length + ALIGNMENT;
         if self.memory.len() < needed || self.memory.len() > KEPT_BYTES_MAX.max(needed) {

@@ -16,6 +16,10 @@ const WASTED_BYTES_MAX: usize = 2 * BUFFER_BYTES;
 const PAYLOAD_LARGE_BYTES: usize = 32 << 10;
 const FILL_AFTER_LARGE_BYTES: usize = 512;
 
+/// A payload of at least this many bytes starts at a page boundary, so that direct I/O needs no copy of it.
+const PAYLOAD_ALIGNED_BYTES_MIN: usize = 128 << 10;
+const PAGE_BYTES: usize = 4096;
+
 /// A buffered reader. All its calls but [`Inbound::ended`] leave the stream unusable when they fail or are dropped.
 pub(crate) struct Inbound<R> {
     stream: R,
@@ -81,7 +85,12 @@ impl<R: AsyncRead + Unpin> Inbound<R> {
     }
 
     async fn unshared_payload(&mut self, length: usize) -> io::Result<Bytes> {
-        let mut payload = BytesMut::with_capacity(length);
+        let mut payload = if length >= PAYLOAD_ALIGNED_BYTES_MIN {
+            let mut memory = BytesMut::with_capacity(length + PAGE_BYTES);
+            memory.split_off(memory.as_ptr().addr().wrapping_neg() % PAGE_BYTES)
+        } else {
+            BytesMut::with_capacity(length)
+        };
         let buffered = length.min(self.buffer.len());
         payload.extend_from_slice(&self.buffer[..buffered]);
         self.buffer.advance(buffered);
@@ -201,6 +210,16 @@ mod tests {
         let payloads = receive(&[4096, 4096, 4095, 32_768], 1 << 20).await;
         let is_shared = Vec::from_iter(payloads.iter().map(|it| !it.is_unique()));
         assert_eq!(is_shared, [true, true, false, false]);
+    }
+
+    #[tokio::test]
+    async fn long_payloads_start_at_a_page_boundary() {
+        let payloads = receive(&[128 << 10, (128 << 10) + 512, 1 << 20], 5000).await;
+        assert!(
+            payloads
+                .iter()
+                .all(|it| it.as_ptr().addr() % PAGE_BYTES == 0)
+        );
     }
 
     /// How many of 1,000 held blocks share a buffer, with so many other bytes behind each.

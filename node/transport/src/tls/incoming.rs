@@ -14,8 +14,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, ReadBuf};
 
-/// A new buffer has this much room for further frames: enough for a write of 128 KiB with its checksums.
+/// A new buffer has this much room for further frames, unless it is for a long one.
 const AHEAD_BYTES: usize = 132 << 10;
+/// A frame of at least this length gets a buffer of its own, and ends at a page boundary. Direct I/O then needs no copy of its blocks.
+const LONG_BYTES_MIN: usize = 128 << 10;
+const PAGE_BYTES: usize = 4096;
 
 /// Everything behind the decrypted bytes.
 pub(super) struct Incoming {
@@ -85,11 +88,19 @@ impl Incoming {
         if self.sealed.capacity() - self.gap >= needed {
             return;
         }
-        // If the next frames are as long as this one, the buffer ends soon after one of them, and the next move is cheap too.
-        let ahead = AHEAD_BYTES - AHEAD_BYTES % self.expected_bytes.max(1);
+        let is_long = self.expected_bytes >= LONG_BYTES_MIN;
         // The slack covers records that are not full.
-        let bytes = plain.len() + needed + ahead + RECORD_BYTES_MAX;
+        let slack = match is_long {
+            true => 2 * PAGE_BYTES,
+            // If the next frames are as long as this one, the buffer ends soon after one of them, and the next move is cheap too.
+            false => AHEAD_BYTES - AHEAD_BYTES % self.expected_bytes.max(1) + RECORD_BYTES_MAX,
+        };
+        let bytes = plain.len() + needed + slack;
         let mut buffer = BytesMut::with_capacity(bytes);
+        if is_long {
+            let end = buffer.as_ptr().addr() + self.expected_bytes;
+            buffer = buffer.split_off(end.wrapping_neg() % PAGE_BYTES);
+        }
         buffer.extend_from_slice(plain);
         buffer.extend_from_slice(incomplete);
         (self.sealed, self.gap) = (buffer.split_off(plain.len()), 0);

@@ -228,6 +228,8 @@ fn frames_are_assembled_almost_without_copies() {
             }
         }
         assert!(frames.len() == count && frames.iter().all(|it| *it == frame));
+        let ends_at_page = |it: &BytesMut| it.as_ptr_range().end.addr().is_multiple_of(4096);
+        assert!(frame_bytes < 128 << 10 || frames.iter().all(ends_at_page));
         let moved = reader.moved_bytes;
         assert!(moved < wire.len() / 6, "{frame_bytes}: {moved}");
     }
