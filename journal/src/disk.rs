@@ -131,6 +131,11 @@ pub trait Disk {
     /// Allocates the space of a range within the file, which keeps its content: later writes there can't find the disk full, until
     /// the range is punched.
     fn reserve(&mut self, file: FileId, offset: u64, bytes: u64) -> io::Result<()>;
+    /// Whether [`Disk::reserve`] and [`Disk::resize`] would now wait for writes of this file, as a kernel does for direct ones. If so, ask
+    /// again after the file's next completion. Meanwhile the disk begins no further such write, so the answer turns to false.
+    fn reserve_would_wait(&mut self, _file: FileId) -> bool {
+        false
+    }
     /// The file's length in bytes.
     fn length(&mut self, file: FileId) -> io::Result<u64>;
     /// Removes a file, or a folder with all it holds. Absent is fine. Open ids of removed files are closed.

@@ -132,6 +132,9 @@ pub struct World {
     /// Whether each run of a host begins with its journal, as in `isthmusd`. Older transcripts do without.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_journal_first: bool,
+    /// Whether reserving space has to wait for the writes to a volume's data file, as it does for direct ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writes_directly: bool,
     /// Whether the operator asks any node, whose planner may refuse to activate or deactivate. In older transcripts, the best connected node
     /// plans each such request as a retry, which always reaches kvdb.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -3,7 +3,7 @@
 //! Its maps hold committed data only. Operations are submitted and complete by events; [`VolumeStore::step`] hands work to the
 //! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `layers`, `extent_map`,
 //! `holes`, `slots`, `header_cache` and `header_log` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
-//! operation from submission to its event), `reads`, `status`, `changes`, `merge`, `measure`, `growth`, `thin` and `ballast` (space),
+//! operation from submission to its event), `reads`, `status`, `changes`, `merge`, `measure`, `growth`, `thin`, `ballast` and `postponing` (space),
 //! `checkpoint`, `folding`, `opening`, `rebuild` (of a damaged map page), `staging` and `successors` (streams). The format and its rules are in decisions 3, 28, 52 and 69.
 //!
 //! Invariants:
@@ -29,6 +29,7 @@ mod measure;
 mod merge;
 mod opening;
 mod parts;
+mod postponing;
 mod reads;
 mod rebuild;
 mod requests;
@@ -212,6 +213,7 @@ pub struct VolumeStore {
     live: Layers,
     merging: BTreeMap<u32, merge::Merging>,
     starving: ballast::Starving,
+    postponed: Vec<(u32, extent_queue::Part)>,
     staging: staging::Staging,
     successors: successors::Successors,
     slots: Slots,
@@ -277,6 +279,7 @@ impl VolumeStore {
         expected: &dyn Fn(u64) -> Steps,
         out: &mut Vec<StoreEvent>,
     ) {
+        self.resume_postponed(disk);
         loop {
             while let Some(extent) = self.listed.pop_front() {
                 self.look_at(extent, expected, disk);

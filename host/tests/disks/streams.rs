@@ -449,3 +449,36 @@ fn a_checkpoint_that_finds_no_space_gives_the_extents_their_slots_back() {
     world.attach(0, 1);
     assert_both_hold(&mut world, &content(1, 0..8));
 }
+
+#[test]
+fn space_is_never_reserved_behind_direct_writes() {
+    let mut world = served(9, &[64]);
+    (0..2).for_each(|node| world.disk(node).write_directly());
+    let before = world.disk(1).written_bytes;
+    stream(&mut world, 0..24, 0);
+    world.run_for(PAUSE);
+    let written = world.disk(1).written_bytes - before;
+    assert!(written < 28 * MIB, "{written} bytes");
+    // These need thin slots, then whole ones, and after the snapshot sparse ones.
+    for (pass, blocks) in [1, 4 * PIECE, 1].into_iter().enumerate() {
+        if pass == 2 {
+            world.snapshot("s", &[1]);
+        }
+        let mut under_way = Vec::new();
+        for mib in 24..64 {
+            let request = ClientRequest::Write {
+                offset: mib * MIB + BLOCK_BYTES,
+                data: vec![7; (blocks * BLOCK_BYTES) as usize].into(),
+            };
+            under_way.push(world.submit(0, 1, request));
+            world.step();
+        }
+        under_way
+            .into_iter()
+            .for_each(|it| drop(world.finish(it).unwrap()));
+    }
+    stream(&mut world, 0..64, 1);
+    world.run_for(PAUSE);
+    assert_eq!([0, 1].map(|it| world.disk(it).blocked_reserves), [0, 0]);
+    assert_both_hold(&mut world, &content(1, 0..64));
+}

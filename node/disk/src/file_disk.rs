@@ -1,6 +1,7 @@
 //! [`FileDisk`]: the files of one data directory as the [`Disk`] of a host.
 
 use crate::aligned::AlignedBuffer;
+use crate::bypass::Bypass;
 use crate::calls::Calls;
 use crate::descriptors;
 use crate::errands::Errands;
@@ -76,8 +77,9 @@ pub struct FileDisk {
     durable_writers: Workers,
     /// Takes durable writes and reads instead of a worker, where it can.
     ring: Option<Ring>,
-    /// Durable writes and reads that wait for [`FileDisk::start`].
+    /// Jobs for the ring that wait for [`FileDisk::start`].
     to_start: Vec<Job>,
+    bypass: Bypass,
     lone: Lone,
     buffer: AlignedBuffer,
     keeps_back: bool,
@@ -142,6 +144,7 @@ impl FileDisk {
             completions,
             ring: None,
             to_start: Vec::new(),
+            bypass: Bypass::default(),
             lone: Lone::new(),
             buffer: AlignedBuffer::default(),
             keeps_back: false,
@@ -190,7 +193,7 @@ impl FileDisk {
         self.files.close_idle(now);
     }
 
-    /// Has durable writes and uncached reads done without threads from now on, where the kernel lets it: gives a descriptor that becomes readable as they
+    /// Has durable writes, long writes and uncached reads done without threads from now on, where the kernel lets it: gives a descriptor that becomes readable as they
     /// complete, of which the waker says nothing. They are begun by [`FileDisk::start`]. To be called at most once; the disk must then
     /// be used by one thread, as long as that lives. Opening a file then waits for the writes that a killed process has left in its ring.
     ///
@@ -202,6 +205,12 @@ impl FileDisk {
         let descriptor = ring.as_fd().try_clone_to_owned()?;
         self.ring = Some(ring);
         Ok(descriptor)
+    }
+
+    /// Lets the next [`FileDisk::start`] begin the long writes that bypass the page cache. To be called whenever the users of the disk have
+    /// had their turn, so that one who has waited to reserve space comes first.
+    pub fn admit_long_writes(&mut self) {
+        self.bypass.begin(&mut self.to_start);
     }
 
     /// Whether [`FileDisk::start`] has something to do.
@@ -269,7 +278,10 @@ impl FileDisk {
         !self.kept_back.is_empty()
     }
 
-    fn keep_back(&mut self, mut job: Job) {
+    fn keep_back(&mut self, job: Job) {
+        let Some(mut job) = self.bypass.pass(job) else {
+            return;
+        };
         // A client that waits for each write would wait for this one's write-back, too.
         job.work = match job.work {
             Work::Write { offset, parts }
@@ -286,11 +298,19 @@ impl FileDisk {
         }
     }
 
-    fn hand_to_worker(&self, job: Job) {
-        self.workers_for(&job.work).push([job]);
+    fn hand_to_worker(&mut self, job: Job) {
+        self.bypass.end(job.id);
+        if let Some(job) = self.bypass.pass(job) {
+            self.workers_for(&job.work).push([job]);
+        }
     }
 
     fn hand_over(&mut self, job: Job) {
+        let job = match self.ring {
+            Some(_) => self.bypass.take(job),
+            None => Some(job),
+        };
+        let Some(job) = job else { return };
         if self.keeps_back && matches!(job.work, Work::Write { .. }) {
             return self.keep_back(job);
         }
@@ -333,6 +353,7 @@ impl FileDisk {
         if let Some(alive) = self.alive.as_mut().filter(|_| shows_life) {
             alive.writes = Instant::now() + ALIVE_FOR;
         }
+        self.bypass.end(completion.id);
         self.reads_in_flight -= usize::from(submitted.is_read);
         self.bytes_in_flight -= completion.bytes;
         out.push((completion.id, completion.result));
@@ -399,6 +420,10 @@ impl Disk for FileDisk {
             let file = Arc::clone(file);
             self.calls.run(move || file.reserve(offset, bytes))
         })
+    }
+
+    fn reserve_would_wait(&mut self, file: FileId) -> bool {
+        matches!(self.files.get(file), Ok(Some(it)) if self.bypass.drain(it.identity()))
     }
 
     fn length(&mut self, file: FileId) -> io::Result<u64> {
@@ -524,7 +549,9 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
                 self.files.wait(file, Waiting { id, bytes, work });
                 return Ok(());
             }
-            (Ok(Some(file)), Work::Write { offset, parts }) if is_inline => {
+            (Ok(Some(file)), Work::Write { offset, parts })
+                if is_inline && !self.bypass.is_writing(&file) =>
+            {
                 file.write(offset, &parts).map(|()| Done::Finished)
             }
             (Ok(Some(file)), work) => {
@@ -574,6 +601,9 @@ tracing::warn!(%error, path = %leftover.display(), "keeps its space until the ne
         }
         for completion in self.completions.take() {
             self.account(completion, out);
+        }
+        for job in self.bypass.release() {
+            self.workers_for(&job.work).push([job]);
         }
         // Last: what has completed has let go of its file.
         if self.files.is_to_step() {

@@ -7,9 +7,11 @@
 //!
 //! Reading order: [`file_disk`] (the seam), `open_file` (what is done to one file), `workers` (who does it),
 //! `file_table` (which files are open), `descriptors` (how many may be), `errands` (threads for what is rare), [`modes`],
-//! `ring` (durable writes without a thread), `lone` (those that are waited for), `folders` (names, and how they are made durable), `aligned`, [`lock`], [`platform`].
+//! `ring` (durable writes without a thread), `lone` (those that are waited for), `bypass` (long writes without the page cache),
+//! `folders` (names, and how they are made durable), `aligned`, [`lock`], [`platform`].
 
 mod aligned;
+mod bypass;
 mod calls;
 mod descriptors;
 mod errands;

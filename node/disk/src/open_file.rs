@@ -29,6 +29,9 @@ const BEGUN_AT_ONCE: u64 = 1 << 20;
 /// What a write counts for at least: a short one keeps the device busy for as long as one of this length.
 const BEGUN_FOR_EACH: u64 = 128 << 10;
 
+/// The name of the file with a volume's blocks. Only syncs make it durable, so its direct descriptor serves `bypass`.
+const DATA_FILE: &str = "data";
+
 /// The largest page of a supported kernel.
 const PAGE_BYTES_MAX: u64 = 64 << 10;
 
@@ -94,11 +97,14 @@ const CHANGED_AT_OPENING: u64 = 1;
 pub(crate) struct OpenFile {
     identity: Identity,
     buffered: File,
-    /// Opened for direct, synced writes, where the file system has them.
+    /// Opened for direct writes, where the file system has them. They are synced, unless `is_data`.
     direct: Option<File>,
+    is_data: bool,
     /// Cleared by the first direct write that the file system refuses for its form.
     direct_works: AtomicBool,
-    /// Buffered changes (writes, punches) that have completed.
+    /// Changes that are on their way to a worker, or with one.
+    expected: AtomicU64,
+    /// Unsynced changes (writes, punches) that have completed.
     changed: AtomicU64,
     /// The value of `changed` up to which a completed sync covers everything.
     synced: AtomicU64,
@@ -122,16 +128,19 @@ impl OpenFile {
                 format!("{} is not a regular file", path.display()),
             ));
         }
+        let is_data = path.ends_with(DATA_FILE);
         let direct = File::options()
             .write(true)
             // Not rustix's `OFlags::DSYNC`: that is `O_SYNC`, which also makes the time of each write durable.
-            .custom_flags(libc::O_DIRECT | libc::O_DSYNC)
+            .custom_flags(libc::O_DIRECT | if is_data { 0 } else { libc::O_DSYNC })
             .open(path)
             .ok();
         Ok(OpenFile {
             identity: Identity(metadata.dev(), metadata.ino(), metadata.created().ok()),
             buffered,
             direct,
+            is_data,
+            expected: AtomicU64::new(0),
             direct_works: AtomicBool::new(true),
             changed: AtomicU64::new(CHANGED_AT_OPENING),
             synced: AtomicU64::new(0),
@@ -146,8 +155,11 @@ impl OpenFile {
 
     /// Waits for direct writes that a killed process has left at the device. The kernel frees that process's locks first, so such a
     /// write could otherwise land on newer data. On ext4 and XFS, `fallocate` waits for them. Within existing data it allocates nothing.
+    /// A file whose first write is still at the device has allocated blocks but no data yet, and there it may allocate one more.
     pub(crate) fn wait_for_earlier_writes(&self) {
-        if let Ok(offset) = seek(&self.buffered, SeekFrom::Data(0)) {
+        let has_blocks = || self.buffered.metadata().is_ok_and(|it| it.blocks() > 0);
+        let data = seek(&self.buffered, SeekFrom::Data(0)).ok();
+        if let Some(offset) = data.or_else(|| has_blocks().then_some(0)) {
             // A full disk fails it only after the wait, and other errors show at the file's next use.
             let _ = retry_interrupted(|| {
                 fallocate(&self.buffered, FallocateFlags::KEEP_SIZE, offset, 1)
@@ -225,7 +237,7 @@ impl OpenFile {
         loop {
             let slices = left.next_call();
             if slices.is_empty() {
-                self.changed.fetch_add(1, Ordering::SeqCst);
+                self.note_change();
                 return Ok(());
             }
             match pwritev(&self.buffered, &slices, end_of(offset, written)?) {
@@ -297,6 +309,17 @@ impl OpenFile {
 
     /// The file for direct, synced writes, where file system, offset and length allow one.
     pub(crate) fn direct_for(&self, offset: u64, length: usize) -> Option<&File> {
+        self.direct_if_aligned(offset, length)
+            .filter(|_| !self.is_data)
+    }
+
+    /// The same for direct writes that are not synced. The caller reports each with [`OpenFile::note_change`].
+    pub(crate) fn bypass_for(&self, offset: u64, length: usize) -> Option<&File> {
+        self.direct_if_aligned(offset, length)
+            .filter(|_| self.is_data)
+    }
+
+    fn direct_if_aligned(&self, offset: u64, length: usize) -> Option<&File> {
         let aligned = offset.is_multiple_of(ALIGNMENT as u64) && length.is_multiple_of(ALIGNMENT);
         let works = self.direct_works.load(Ordering::Relaxed);
         self.direct.as_ref().filter(|_| aligned && works)
@@ -326,6 +349,25 @@ impl OpenFile {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// A change has completed that only a sync makes durable.
+    pub(crate) fn note_change(&self) {
+        self.changed.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// A worker is going to change the file, and then to call [`OpenFile::end_expected_change`].
+    pub(crate) fn expect_change(&self) {
+        self.expected.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn end_expected_change(&self) {
+        let before = self.expected.fetch_sub(1, Ordering::SeqCst);
+        assert!(before > 0, "each change of a worker was expected");
+    }
+
+    pub(crate) fn expects_changes(&self) -> bool {
+        self.expected.load(Ordering::SeqCst) > 0
     }
 
     /// Buffered changes that have completed so far.
@@ -376,7 +418,7 @@ impl OpenFile {
             Err(Errno::OPNOTSUPP) => self.write_zeroes(offset, end.min(self.length()?))?,
             Err(error) => return Err(error.into()),
         }
-        self.changed.fetch_add(1, Ordering::SeqCst);
+        self.note_change();
         Ok(())
     }
 
@@ -409,7 +451,7 @@ impl OpenFile {
         self.buffered.set_len(bytes)?;
         if bytes >= before {
             // A sync covers it, as it does a write.
-            self.changed.fetch_add(1, Ordering::SeqCst);
+            self.note_change();
             return Ok(());
         }
         // All of it: a data sync need not keep a length that only shrank.

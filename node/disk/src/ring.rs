@@ -1,4 +1,4 @@
-//! Durable writes and uncached reads without a thread: handed to the kernel, and collected from it, by `io_uring`.
+//! Direct writes and uncached reads without a thread: handed to the kernel, and collected from it, by `io_uring`.
 //!
 //! A worker thread costs two hand-overs a write, each of which may have to wake a sleeping processor. Here the caller hands the write in
 //! with one system call, and sees its end in the same wait in which it sees its sockets.
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// Operations in flight at most, and threads that the kernel may start for them. What comes beyond goes to a worker.
 const OPERATIONS_MAX: u32 = 80;
-/// Reads leave room for more writes than a journal and a checkpoint have at a time.
+/// Reads and unsynced writes leave room for more durable writes than a journal and a checkpoint have at a time.
 const READS_MAX: u32 = 64;
 /// Buffers kept for later writes.
 const BUFFERS_KEPT: usize = 8;
@@ -81,7 +81,7 @@ impl Ring {
         })
     }
 
-    /// Takes a durable write or a read, to be begun by [`Ring::start`]; gives it back where a worker has to do it. Unless `is_inline`, a
+    /// Takes a durable write, a write that bypasses the cache, or a read, to be begun by [`Ring::start`]; gives it back where a worker has to do it. Unless `is_inline`, a
     /// thread of the kernel begins it.
     pub(crate) fn take(&mut self, job: Job, is_inline: bool) -> Result<(), Job> {
         let Some((entry, memory)) = self.prepare(&job) else {
@@ -91,7 +91,7 @@ impl Ring {
             true => entry,
             false => entry.flags(squeue::Flags::ASYNC),
         };
-        // SAFETY: `memory` and the file stay in `in_flight`, untouched and in place (a move of the owner doesn't move what it owns),
+        // SAFETY: `memory`, the job's bytes and the file stay in `in_flight`, untouched and in place (a move of the owner doesn't move what it owns),
         // until the kernel has said that the operation is over.
         if unsafe { self.ring.submission().push(&entry.user_data(job.id.0)) }.is_err() {
             return Err(job);
@@ -104,8 +104,17 @@ impl Ring {
         let count = u32::try_from(job.bytes).ok()?;
         let in_flight = self.in_flight.len() as u32;
         match &job.work {
-            Work::WriteDurably { offset, parts } if in_flight < OPERATIONS_MAX => {
-                let file = types::Fd(job.file.direct_for(*offset, job.bytes)?.as_raw_fd());
+            Work::Write { offset, parts } | Work::WriteDurably { offset, parts } => {
+                let file = match job.work {
+                    Work::Write { .. } if in_flight < READS_MAX => {
+                        job.file.bypass_for(*offset, job.bytes)
+                    }
+                    Work::WriteDurably { .. } if in_flight < OPERATIONS_MAX => {
+                        job.file.direct_for(*offset, job.bytes)
+                    }
+                    _ => None,
+                };
+                let file = types::Fd(file?.as_raw_fd());
                 let mut buffer = self.buffers.pop().unwrap_or_default();
                 let entry = opcode::Write::new(file, buffer.gather(parts).as_ptr(), count);
                 let changed_before = job.file.changed();
@@ -200,6 +209,10 @@ fn judge_read(job: Job, bytes: Vec<u8>, result: i32) -> Collected {
 
 fn judge_write(job: Job, changed_before: u64, result: i32) -> Collected {
     match usize::try_from(result) {
+        Ok(count) if count == job.bytes && matches!(job.work, Work::Write { .. }) => {
+            job.file.note_change();
+            over(&job, Ok(Done::Finished))
+        }
         Ok(count) if count == job.bytes && job.file.is_synced(changed_before) => {
             over(&job, job.file.check_syncs().map(|()| Done::Finished))
         }

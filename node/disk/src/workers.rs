@@ -61,6 +61,10 @@ impl Work {
         }
     }
 
+    pub(crate) fn is_change(&self) -> bool {
+        !matches!(self, Work::Read { .. } | Work::Sync)
+    }
+
     fn run(self, file: &OpenFile, buffer: &mut AlignedBuffer) -> io::Result<Done> {
         match self {
             Work::Read { offset, length } => {
@@ -155,10 +159,15 @@ impl Job {
 
     /// Does it on this thread.
     pub(crate) fn run(self, buffer: &mut AlignedBuffer) -> Completion {
+        let is_change = self.work.is_change();
+        let result = self.work.run(&self.file, buffer);
+        if is_change {
+            self.file.end_expected_change();
+        }
         Completion {
             id: self.id,
             bytes: self.bytes,
-            result: self.work.run(&self.file, buffer),
+            result,
         }
     }
 }

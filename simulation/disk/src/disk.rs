@@ -74,6 +74,18 @@ pub struct SimulatedDisk {
     /// Bytes that writes have brought to any file.
     pub written_bytes: u64,
     tempers: Vec<Temper>,
+    direct: Option<DirectWrites>,
+    /// Calls of `reserve` and `resize` that would have waited for direct writes.
+    pub blocked_reserves: u64,
+}
+
+/// See [`SimulatedDisk::write_directly`].
+#[derive(Debug, Default)]
+struct DirectWrites {
+    /// Operations up to this number count as begun.
+    begun: u64,
+    /// Until these files have no begun write, no further one counts as begun.
+    awaited: BTreeSet<Arc<str>>,
 }
 
 impl SimulatedDisk {
@@ -103,6 +115,35 @@ impl SimulatedDisk {
             held_syncs: 0,
             written_bytes: 0,
             tempers: Vec::new(),
+            direct: None,
+            blocked_reserves: 0,
+        }
+    }
+
+    /// Treats all writes to volumes' data files as direct ones from now on: see [`Disk::reserve_would_wait`].
+    pub fn write_directly(&mut self) {
+        self.direct = Some(DirectWrites::default());
+    }
+
+    fn is_writing_directly(&self, path: &str) -> bool {
+        let Some(direct) = self.direct.as_ref().filter(|_| path.ends_with("/data")) else {
+            return false;
+        };
+        self.in_flight.iter().any(|(&(_, number), it)| {
+            let Work::Change { change, .. } = &it.work else {
+                return false;
+            };
+            matches!(change, Change::Write { .. }) && number <= direct.begun && *it.path == *path
+        })
+    }
+
+    fn begin_direct_writes(&mut self) {
+        let mut awaited = self.direct.iter().flat_map(|it| &it.awaited);
+        if !awaited.any(|path| self.is_writing_directly(path))
+            && let Some(direct) = &mut self.direct
+        {
+            direct.awaited.clear();
+            direct.begun = self.submitted;
         }
     }
 
@@ -120,6 +161,7 @@ impl SimulatedDisk {
             self.now
         );
         self.now = now;
+        self.begin_direct_writes();
         while let Some(entry) = self.in_flight.first_entry() {
             if entry.key().0 > now {
                 break;
@@ -148,6 +190,7 @@ impl SimulatedDisk {
     pub fn snapshot(&self, seed: u64) -> SimulatedDisk {
         let mut copy = SimulatedDisk::new(seed);
         (copy.now, copy.slow_per_mille) = (self.now, self.slow_per_mille);
+        copy.direct = self.direct.as_ref().map(|_| DirectWrites::default());
         copy.files = self.files.clone();
         copy.crash();
         copy
@@ -531,6 +574,7 @@ impl Disk for SimulatedDisk {
     fn resize(&mut self, file: FileId, bytes: u64, reserve: bool) -> io::Result<()> {
         let path = self.path_of(file)?;
         self.check_writable(&path)?;
+        self.blocked_reserves += u64::from(self.is_writing_directly(&path));
         let before = self
             .files
             .get(&*path)
@@ -550,6 +594,7 @@ impl Disk for SimulatedDisk {
     fn reserve(&mut self, file: FileId, offset: u64, bytes: u64) -> io::Result<()> {
         let path = self.path_of(file)?;
         self.check_writable(&path)?;
+        self.blocked_reserves += u64::from(self.is_writing_directly(&path));
         let range = offset..offset + bytes;
         let file = self.files.get(&*path).ok_or(io::ErrorKind::NotFound)?;
         if range.end > file.length {
@@ -562,6 +607,15 @@ impl Disk for SimulatedDisk {
             file.reserve(range);
         }
         Ok(())
+    }
+
+    fn reserve_would_wait(&mut self, file: FileId) -> bool {
+        let path = self.open.get(&file);
+        let busy = path.filter(|it| self.is_writing_directly(it));
+        if let Some((direct, path)) = self.direct.as_mut().zip(busy) {
+            direct.awaited.insert(Arc::clone(path));
+        }
+        busy.is_some()
     }
 
     fn length(&mut self, file: FileId) -> io::Result<u64> {

@@ -220,6 +220,9 @@ pub(super) fn index_of(id: NodeId) -> usize {
 fn new_disk(seed: u64, scenario: &Scenario) -> SimulatedDisk {
     let mut disk = SimulatedDisk::new(seed);
     disk.set_slow_per_mille(scenario.world.disk_slow_per_mille);
+    if scenario.world.writes_directly {
+        disk.write_directly();
+    }
     disk
 }
 

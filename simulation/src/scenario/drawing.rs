@@ -105,6 +105,8 @@ impl Scenario {
                 scenario.world.replica_timeout_ms
             });
         }
+        scenario.world.writes_directly =
+            seed >= FRESH_FROM && Random::new(seed ^ 0x6469_7265).chance(2, 3);
         // A cluster of the last release, whose upgrade is not finished.
         if seed >= FRESH_FROM
             && scenario.world.forms_at() == Level::NEWEST
@@ -327,6 +329,7 @@ fn draw_world(random: &mut Random) -> World {
         paces_links: false,
         logs_headers: false,
         runs_journal_first: false,
+        writes_directly: false,
         planners_refuse: false,
         link_kib_per_second: None,
         layout: None,

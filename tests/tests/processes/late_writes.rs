@@ -59,6 +59,16 @@ fn disk_with_ring(root: &Path) -> Option<FileDisk> {
 
 #[test]
 fn opening_a_file_waits_for_the_write_that_an_earlier_process_has_left_at_the_device() {
+    assert_opening_waits("segment", true);
+}
+
+#[test]
+fn opening_a_data_file_waits_for_its_first_write() {
+    assert_opening_waits("data", false);
+}
+
+/// Unless `is_segment`, the file has reserved space and no data yet, and the write is not durable.
+fn assert_opening_waits(name: &'static str, is_segment: bool) {
     let folder = tempfile::tempdir().unwrap();
     let outer = Mounted::new(folder.path(), "ext4", "256M");
     let inner = Mounted::new(Path::new(&outer.0), "ext4", "64M");
@@ -67,12 +77,13 @@ fn opening_a_file_waits_for_the_write_that_an_earlier_process_has_left_at_the_de
     let (Some(mut earlier), Some(mut next)) = (disk_with_ring(&root), disk_with_ring(&root)) else {
         return;
     };
-    let file = earlier.create("segment", 1 << 20, true).unwrap();
+    let file = earlier.create(name, 1 << 20, is_segment).unwrap();
+    earlier.reserve(file, 0, 1 << 20).unwrap();
     run("sync", &["--file-system", &inner.0]);
 
     // The inner device now holds every write.
     let frozen = outer.freeze();
-    let (parts, durable) = ([vec![7; 4096].into()].into(), true);
+    let (parts, durable) = ([vec![7; 64 << 10].into()].into(), is_segment);
     let write = DiskOp::Write {
         file,
         offset: 8192,
@@ -80,13 +91,14 @@ fn opening_a_file_waits_for_the_write_that_an_earlier_process_has_left_at_the_de
         durable,
     };
     earlier.submit(OpId(1), write).unwrap();
+    earlier.admit_long_writes();
     earlier.start(true);
     wait_until("the write reaches the device", PATIENCE, || {
         (inner.writes_in_flight() > 0).then_some(())
     });
 
     let (opened, result) = mpsc::channel();
-    let opening = thread::spawn(move || opened.send(next.open("segment")).unwrap());
+    let opening = thread::spawn(move || opened.send(next.open(name)).unwrap());
     let early = result.recv_timeout(Duration::from_secs(1));
     drop(frozen);
     assert!(
@@ -95,5 +107,5 @@ fn opening_a_file_waits_for_the_write_that_an_earlier_process_has_left_at_the_de
     );
     result.recv_timeout(PATIENCE).unwrap().unwrap();
     opening.join().unwrap();
-    assert_eq!(fs::read(root.join("segment")).unwrap()[8192], 7);
+    assert_eq!(fs::read(root.join(name)).unwrap()[8192], 7);
 }

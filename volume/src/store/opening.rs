@@ -158,6 +158,7 @@ impl VolumeStore {
             live: Layers::default(),
             merging: BTreeMap::new(),
             starving: Default::default(),
+            postponed: Vec::new(),
             staging: Default::default(),
             successors: Default::default(),
             spec,

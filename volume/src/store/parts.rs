@@ -72,6 +72,9 @@ impl VolumeStore {
                 .for_each(|entry| self.load_header(extent, entry));
             return self.queue(extent).pause(part);
         }
+        if self.postpone(extent, part, disk) {
+            return;
+        }
         match part.kind {
             PartKind::Read => self.start_read(extent, part),
             PartKind::Status => self.find_status(extent, part),

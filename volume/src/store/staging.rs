@@ -124,6 +124,13 @@ impl VolumeStore {
         (self.staging.last == number).then_some(Staged { number, slots })
     }
 
+    /// Whether staging this write of a stream would block now: see [`VolumeStore::reserve_would_wait`].
+    pub fn staging_would_wait<D: Disk>(&self, range: BlockRange, disk: &mut D) -> bool {
+        parts(range).any(|(_, first, ..)| first == 0)
+            && !self.has_reserved_spare()
+            && self.reserve_would_wait(disk)
+    }
+
     /// Has this write, and those staged before it, made durable.
     pub fn want_durable(&mut self, staged: Staged) {
         self.staging.wanted = staged.number;

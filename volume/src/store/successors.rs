@@ -121,6 +121,11 @@ impl VolumeStore {
         Some(slot)
     }
 
+    /// Whether a new successor would get a slot that has its space.
+    pub(super) fn has_reserved_spare(&self) -> bool {
+        (self.successors.spares.last()).is_some_and(|slot| self.reserved.get(*slot) == Steps::ALL)
+    }
+
     /// Never one that stands ready: writes that were let in count on those.
     fn slot_for_successor<D: Disk>(&mut self, disk: &mut D) -> io::Result<u32> {
         let slot = match self.successors.spares.pop() {

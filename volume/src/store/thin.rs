@@ -58,7 +58,7 @@ pub(super) struct Reserved {
     /// By slot. Not stored: after a start, headers tell it.
     steps: Vec<Steps>,
     /// Extents whose next write reserves all their space.
-    wanted_whole: BTreeSet<u32>,
+    pub(super) wanted_whole: BTreeSet<u32>,
     /// Slots whose header could not be read: nobody waits to hear of their space.
     pub(super) unreadable: BTreeSet<u32>,
     /// A replay waits for the steps of an earlier process to be given back.
@@ -186,7 +186,7 @@ impl VolumeStore {
         (self.lacking(slot, Steps::of(range, extent.into())) != 0).then_some(slot)
     }
 
-    fn lacking(&self, slot: u32, steps: Steps) -> u64 {
+    pub(super) fn lacking(&self, slot: u32, steps: Steps) -> u64 {
         match self.is_small() || self.is_layered {
             true => 0,
             false => steps.0 & !self.reserved.get(slot).0,

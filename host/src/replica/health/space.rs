@@ -299,7 +299,9 @@ impl<R> Replica<R> {
         if again {
             self.space.wanted = self.space.wanted.max(self.slots_needed(&[]) + SLOTS_AGAIN);
         }
-        if !self.wants_space() {
+        // A full disk is tried at set times, which writes in flight could keep it from meeting.
+        let may_postpone = self.space.short_since.is_none();
+        if !self.wants_space() || (may_postpone && self.store.reserve_would_wait(disk)) {
             return;
         }
         let wanted = std::mem::take(&mut self.space.wanted);

@@ -228,6 +228,9 @@ impl<R> Replica<R> {
             let (Step::New { streams }, record) = (waiting.step, &waiting.record) else {
                 continue;
             };
+            if streams && self.store.staging_would_wait(record.entry.range, disk) {
+                break;
+            }
             let blocks = (&record.payload.data, &record.payload.checksums);
             let staged = self.store.stage(record.entry.range, blocks, streams, disk);
             waiting.step = Step::Whole;
@@ -248,7 +251,8 @@ impl<R> Replica<R> {
                     Progress::Durable => staged.place(),
                     Progress::Failed => None,
                 },
-                Step::New { .. } | Step::Whole => None,
+                Step::New { .. } => break,
+                Step::Whole => None,
             };
             if let Some(Waiting {
                 token,

@@ -195,6 +195,7 @@ impl HostLoop {
             if let Some(command) = self.host.marks_due(now) {
                 self.note_marks(command);
             }
+            self.host.disk_mut().admit_long_writes();
             at_once |= self.hand_out_and_start().await;
             self.look_at_kept_back();
             self.host.disk_mut().close_idle(now.since(Time::default()));

@@ -1,5 +1,7 @@
 //! Durable writes by the ring, and writes that are kept back.
 
+mod bypass;
+
 use super::*;
 use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
 
@@ -40,6 +42,7 @@ impl Bench {
     fn collect(&mut self, count: usize) -> Vec<(OpId, io::Result<Done>)> {
         let mut out = Vec::new();
         loop {
+            self.disk.admit_long_writes();
             self.disk.start(false);
             self.disk.completed(&mut out);
             if out.len() >= count {
