@@ -606,12 +606,13 @@ impl<D: Disk, R> Host<D, R> {
         if self.journal.used_bytes() > self.ledger.recycling_bytes() {
             self.recycle_journal(now, outputs);
         }
-        let (durable, mut is_full) = (self.journal.durable(), false);
+        let (durable, mut is_full, mut is_returned) = (self.journal.durable(), false, false);
         self.each_awake(|host, volume| {
             let Some(replica) = host.replicas.get_mut(&volume) else {
                 return;
             };
             is_full |= replica.take_found_full();
+            is_returned |= replica.take_space_returned();
             replica.update_charge(&mut host.ledger);
             replica.look_at_images(context!(host, now, outputs));
             replica.checkpoint_if_due(context!(host, now, outputs));
@@ -631,6 +632,9 @@ impl<D: Disk, R> Host<D, R> {
         if is_full {
             self.give_space_up(now, outputs);
         }
+        if is_returned {
+            self.end_borrowed_shortages(now, outputs);
+        }
         // What that journalled or submitted starts now.
         self.journal.step(&mut self.disk);
         self.step_stores(now, outputs)
@@ -641,6 +645,14 @@ impl<D: Disk, R> Host<D, R> {
         self.streaming.note_full(now);
         for (volume, replica) in &mut self.replicas {
             if replica.give_streams_up() | replica.give_fallback_up(context!(self, now, outputs)) {
+                self.schedule.wake(*volume);
+            }
+        }
+    }
+
+    fn end_borrowed_shortages(&mut self, now: Time, outputs: &mut Outputs<R>) {
+        for (volume, replica) in &mut self.replicas {
+            if replica.end_borrowed_shortage(context!(self, now, outputs)) {
                 self.schedule.wake(*volume);
             }
         }

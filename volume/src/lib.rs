@@ -7,7 +7,7 @@ pub mod store;
 
 pub use region_map::{BLOCKS_MAX, RegionMap, RegionMapError};
 pub use store::{
-    EXTENT_BLOCKS, HEADER_BYTES, HeaderPolicy, Layers, Measure, Place, Progress, STEP_BLOCKS,
-    Staged, Steps, StoreError, StoreEvent, StoreOp, TRANSFER_BLOCKS_MAX, VolumeSpec, VolumeStore,
-    ballast_for, unknown_checksum,
+    EXTENT_BLOCKS, HEADER_BYTES, HeaderPolicy, Layers, Measure, Pattern, Place, Progress,
+    STEP_BLOCKS, Staged, Steps, StoreError, StoreEvent, StoreOp, TRANSFER_BLOCKS_MAX, VolumeSpec,
+    VolumeStore, are_pieces, ballast_for, unknown_checksum,
 };

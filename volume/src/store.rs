@@ -2,9 +2,9 @@
 //!
 //! Its maps hold committed data only. Operations are submitted and complete by events; [`VolumeStore::step`] hands work to the
 //! disk, [`VolumeStore::on_completed`] takes the disk's answers. Reading order: `format` (pages as bytes), `layers`, `extent_map`,
-//! `holes`, `slots`, `header_cache` and `header_log` (what is in memory), `extent_queue` (what may run at once), `requests` and `parts` (an
+//! `holes`, `slots`, `pieces`, `header_cache` and `header_log` (what is in memory), `data_file`, `extent_queue` (what may run at once), `requests` and `parts` (an
 //! operation from submission to its event), `reads`, `status`, `changes`, `merge`, `measure`, `growth`, `thin`, `ballast` and `postponing` (space),
-//! `checkpoint`, `folding`, `opening`, `rebuild` (of a damaged map page), `staging` and `successors` (streams). The format and its rules are in decisions 3, 28, 52 and 69.
+//! `checkpoint`, `folding`, `opening`, `rebuild` (of a damaged map page), `staging`, `successors` and `swaps` (long writes). The format and its rules are in decisions 3, 28, 52 and 69.
 //!
 //! Invariants:
 //! * A block is never read while it is written: conflicting parts of operations run in the order of their submission.
@@ -15,6 +15,7 @@ mod ballast;
 mod block_set;
 mod changes;
 mod checkpoint;
+mod data_file;
 mod error;
 mod extent_map;
 mod extent_queue;
@@ -29,6 +30,7 @@ mod measure;
 mod merge;
 mod opening;
 mod parts;
+mod pieces;
 mod postponing;
 mod reads;
 mod rebuild;
@@ -37,6 +39,7 @@ mod slots;
 mod staging;
 mod status;
 mod successors;
+mod swaps;
 mod thin;
 
 pub use ballast::ballast_for;
@@ -44,7 +47,8 @@ pub use error::StoreError;
 pub use folding::HeaderPolicy;
 pub use layers::Layers;
 pub use measure::Measure;
-pub use staging::{Place, Progress, Staged};
+pub use pieces::are_pieces;
+pub use staging::{Pattern, Place, Progress, Staged};
 pub use thin::{STEP_BLOCKS, Steps};
 
 use crate::region_map::BLOCKS_MAX;
@@ -184,7 +188,7 @@ enum Job {
     /// Writes some of them there.
     MergeWrite { extent: u32 },
     /// Writes blocks that are not committed yet to a successor.
-    Stage { slot: u32, number: u64 },
+    Stage { id: successors::Id, number: u64 },
     /// Makes those durable.
     StageSync,
     /// A page of the running checkpoint.
@@ -197,6 +201,8 @@ enum Job {
     Punch { slot: u32, count: u32 },
     /// The same for the headers of a group of them.
     PunchHeaders { group: u32 },
+    /// One of the operations into which another was split.
+    Run { number: u64, run: usize },
 }
 
 /// One replica on disk.
@@ -217,6 +223,8 @@ pub struct VolumeStore {
     staging: staging::Staging,
     successors: successors::Successors,
     slots: Slots,
+    pieces: pieces::PieceTable,
+    splits: BTreeMap<u64, data_file::Split>,
     reserved: thin::Reserved,
     /// Free slots before this one may have space that an earlier process left there.
     kept_before: u32,
@@ -323,13 +331,17 @@ impl VolumeStore {
             .jobs
             .remove(&id)
             .expect("the host hands each completion to its owner once");
+        self.on_job(job, result);
+    }
+
+    fn on_job(&mut self, job: Job, result: io::Result<Done>) {
         match job {
             Job::LoadHeader { extent, entry } => self.on_header_loaded(extent, entry, result),
             Job::Read(read) => self.on_read(read, result),
             Job::Write { extent, slot, part } => self.on_written(extent, slot, part, result),
             Job::MergeRead { extent } => self.on_merge_read(extent, result),
             Job::MergeWrite { extent } => self.on_merge_written(extent, result),
-            Job::Stage { slot, number } => self.on_staged(slot, number, result.is_err()),
+            Job::Stage { id, number } => self.on_staged(id, number, result.is_err()),
             Job::StageSync => self.on_stage_synced(result.is_err()),
             Job::CheckpointWrite | Job::CheckpointSync | Job::CheckpointSuperblock => {
                 self.on_checkpoint_io(&job, result.err());
@@ -337,6 +349,7 @@ impl VolumeStore {
             // A failed punch leaves space in use until the slot is used again: no harm.
             Job::Punch { slot, count } => self.on_punched(slot, count),
             Job::PunchHeaders { group } => self.slots.give_stripped(group),
+            Job::Run { number, run } => self.on_run(number, run, result),
         }
     }
 
@@ -425,6 +438,7 @@ impl VolumeStore {
         self.map.memory_bytes()
             + self.holes.memory_bytes()
             + self.slots.memory_bytes()
+            + self.pieces.memory_bytes()
             + self.reserved.memory_bytes()
             + self.headers.memory_bytes()
             + self.log.memory_bytes()

@@ -1,5 +1,7 @@
 //! Long writes in a row are written once: through crashes, snapshots, and disks that are full or fail.
 
+mod scattered;
+
 use super::length::short_or_long;
 use super::world::{BLOCKS_A_MIB, MIB, World};
 use isthmus_engine::{BLOCK_BYTES, VolumeId};
@@ -22,25 +24,42 @@ const PAUSE: Duration = Duration::from_millis(2_200);
 struct Stream {
     volume: u64,
     left: Range<u64>,
+    /// All its pieces, and how many it advances with each write.
+    pieces: Range<u64>,
+    stride: u64,
     pass: u8,
     under_way: VecDeque<u64>,
 }
 
 impl Stream {
     fn new(volume: u64, mibs: Range<u64>, pass: u8) -> Stream {
+        let pieces = mibs.start * PIECES_A_MIB..mibs.end * PIECES_A_MIB;
         Stream {
             volume,
-            left: mibs.start * PIECES_A_MIB..mibs.end * PIECES_A_MIB,
+            left: pieces.clone(),
+            pieces,
+            stride: 1,
             pass,
             under_way: VecDeque::new(),
         }
     }
 
+    /// Writes the same pieces in another order. The stride is a prime, so each gets its turn.
+    fn scattered(self) -> Stream {
+        Stream { stride: 19, ..self }
+    }
+
+    fn piece_at(&self, turn: u64) -> u64 {
+        let Range { start, end } = self.pieces;
+        start + (turn - start) * self.stride % (end - start)
+    }
+
     /// Lets a moment pass. Returns whether there is more to do.
     fn step(&mut self, world: &mut World) -> bool {
         while self.under_way.len() < DEPTH
-            && let Some(piece) = self.left.next()
+            && let Some(turn) = self.left.next()
         {
+            let piece = self.piece_at(turn);
             let request = ClientRequest::Write {
                 offset: piece * PIECE * BLOCK_BYTES,
                 data: vec![fill(self.pass, piece); (PIECE * BLOCK_BYTES) as usize].into(),

@@ -1,8 +1,8 @@
-//! Long writes in a row, on top of whatever else a seed has. A stream is over in a moment, so most begin just before a fault strikes, and
+//! Long writes in a row or scattered, on top of whatever else a seed has. A stream is over in a moment, so most begin just before a fault strikes, and
 //! checkpoints and crashes are aimed at the others.
 
 use super::{
-    ClientPlan, Fault, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario,
+    ClientPlan, FRESH_FROM, Fault, Micros, PlannedFault, PlannedOperation, PlannedWish, Scenario,
     UNPINNED_FROM, Visit, Wish,
 };
 use crate::checkers::Kind;
@@ -12,6 +12,7 @@ use isthmus_simulated_disk::Random;
 const MS: Micros = 1_000;
 const SECOND: Micros = 1_000_000;
 const BLOCK_SECTORS: u64 = 8;
+const PIECE_SECTORS: u64 = 32 * BLOCK_SECTORS;
 const EXTENT_SECTORS: u64 = 256 * BLOCK_SECTORS;
 /// Faults that stay, about: where nobody ever serves, nothing is streamed.
 const FAULTS_KEPT: u64 = 10;
@@ -110,6 +111,7 @@ fn add_episode(scenario: &mut Scenario, random: &mut Random, at: Micros) {
     let sectors = scenario.volumes[volume].blocks * BLOCK_SECTORS;
     let nodes: Vec<usize> = scenario.world.data_nodes().collect();
     let node = pick(random, &nodes);
+    let mut order = (scenario.seed >= FRESH_FROM).then(|| Random::new(scenario.seed ^ at));
     let mut visit = |at: Micros, depth, mut operations: Vec<PlannedOperation>| {
         let after_us = at.saturating_sub(LEAD);
         operations[0].after_us = at - after_us;
@@ -126,7 +128,11 @@ fn add_episode(scenario: &mut Scenario, random: &mut Random, at: Micros) {
     for _ in 0..pick(random, &[1, 1, 1, 2]) {
         let after_us = at + random.below(10 * MS);
         let depth = pick(random, &[1, 2, 8]);
-        visit(after_us, depth, draw_stream(random, sectors));
+        let stream = draw_stream(random, sectors);
+        match order.as_mut().and_then(|it| draw_scattered(it, sectors)) {
+            Some(scattered) => visit(after_us, 8, scattered),
+            None => visit(after_us, depth, stream),
+        }
     }
     let look = |first| PlannedOperation {
         after_us: 0,
@@ -212,4 +218,25 @@ fn draw_stream(random: &mut Random, sectors: u64) -> Vec<PlannedOperation> {
         }
     }
     operations
+}
+
+/// In half of the cases, writes of whole pieces that go down the volume, so that none continues another. A few reads and trims come between.
+fn draw_scattered(random: &mut Random, sectors: u64) -> Option<Vec<PlannedOperation>> {
+    let all = random.chance(1, 2).then_some(sectors / PIECE_SECTORS)?;
+    let pause = pick(random, &[0, 0, MS]);
+    let mut next = random.below(all);
+    let operations = (0..all / 2 + random.below(all)).map(|_| {
+        let pieces = pick(random, &[1, 1, 1, 1, 2, 5]);
+        next = next.checked_sub(pieces).unwrap_or(all - pieces);
+        PlannedOperation {
+            after_us: random.below(pause + 1),
+            kind: match random.chance(1, 25) {
+                true => pick(random, &[Kind::Read, Kind::Trim]),
+                false => Kind::Write,
+            },
+            first: next * PIECE_SECTORS,
+            count: pieces * PIECE_SECTORS,
+        }
+    });
+    Some(operations.collect())
 }

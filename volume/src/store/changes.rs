@@ -8,7 +8,7 @@ use super::layers::Layers;
 use super::requests::Work;
 use super::{Job, Steps, StoreOp, VolumeStore};
 use isthmus_engine::BlockRange;
-use isthmus_journal::{Disk, DiskOp, Done};
+use isthmus_journal::{Disk, Done};
 use isthmus_mutation::Mutation;
 use smallvec::SmallVec;
 use std::io;
@@ -30,13 +30,10 @@ impl VolumeStore {
             Ok(slot) => slot,
             Err(error) => return self.fail_or_starve(extent, part, error),
         };
-        let op = DiskOp::Write {
-            file: self.files.data,
-            offset: data_offset(slot, part.first),
-            parts: [self.written(extent, &part).0].into(),
-            durable: false,
-        };
-        self.submit(Job::Write { extent, slot, part }, op);
+        if !self.hold_pieces(extent, slot, part) {
+            let (offset, data) = (data_offset(slot, part.first), self.written(extent, &part).0);
+            self.submit_write(Job::Write { extent, slot, part }, offset, &data);
+        }
     }
 
     pub(super) fn on_written(

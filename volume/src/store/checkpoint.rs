@@ -9,8 +9,8 @@
 //! checkpoint fails until the store is opened anew and its owner has redone what came after the checkpoint found.
 
 use super::format::{
-    Entries, Entry, Header, MapPageName, PAGE_BYTES, ROOT_LOG_BYTES, Root, SLOT_BYTES, Stamp,
-    StoredPage, Superblock,
+    Entries, Entry, Header, MapPageName, PAGE_BYTES, Root, SLOT_BYTES, Stamp, StoredPage,
+    Superblock, pair_offsets,
 };
 use super::header_cache::Changed;
 use super::parts::header_offset;
@@ -92,7 +92,8 @@ enum PageWrite {
         stored: StoredPage,
         entries: Arc<Entries>,
     },
-    Log {
+    /// Of a page of the log or of the piece table.
+    Copy {
         offset: u64,
         bytes: Bytes,
     },
@@ -332,15 +333,17 @@ impl VolumeStore {
         self.swap_successors();
         let generation = self.checkpoints.next;
         let mut pending = VecDeque::new();
+        for (page, places) in self.pieces.cut(generation, || self.map.take_location()) {
+            let bytes = page.encode(self.spec.volume, places);
+            pending.extend(PageWrite::twice(page.location, bytes));
+        }
         self.end_folding();
         let changed = self.headers.cut();
         let slots = changed.iter().map(|it| it.slot).collect();
         let (appended, whole) = self.log_headers(changed, generation, disk);
         let headers = self.cut_headers(whole, generation, &mut pending);
         for (page, bytes) in appended {
-            // Two writes, so that one that is lost or goes astray costs one copy.
-            let copies = page.offsets().map(|offset| (offset, bytes.clone()));
-            pending.extend(copies.map(|(offset, bytes)| PageWrite::Log { offset, bytes }));
+            pending.extend(PageWrite::twice(page.location, bytes));
         }
         let (cuts, table) = self.map.cut(generation);
         let pages = cuts.iter().map(|cut| cut.stored).collect();
@@ -352,6 +355,7 @@ impl VolumeStore {
             pages: table,
             holes: self.is_layered.then(|| self.holes.clone()),
             log: self.log.pages().iter().copied().collect(),
+            pieces: self.pieces.listing(),
             state: waiting.state,
         }
         .encode(self.spec.volume, generation);
@@ -432,13 +436,13 @@ impl VolumeStore {
         cuts
     }
 
-    /// Makes room in both root files for a root that lists so many more pages of the log, and for its second copy.
+    /// Makes room in both root files for a root that is longer by so many bytes, and for its second copy.
     pub(super) fn make_room_to_list<D: Disk>(
         &mut self,
-        pages: usize,
+        bytes: usize,
         disk: &mut D,
     ) -> io::Result<()> {
-        let root = self.checkpoints.root_bytes + (pages * ROOT_LOG_BYTES) as u64;
+        let root = self.checkpoints.root_bytes + bytes as u64;
         (0..2)
             .try_for_each(|index| self.make_room_for_root(index, 2 * Root::copy_offset(root), disk))
     }
@@ -516,6 +520,7 @@ impl VolumeStore {
             self.headers.end_checkpoint(slot, true);
         }
         self.plan_folding();
+        (self.map).give_locations(self.pieces.end_checkpoint(true).into_iter());
         self.map.become_stored(running.pages);
         self.checkpoints.durable = running.superblock.generation;
         self.checkpoints.next = running.superblock.generation + 1;
@@ -558,6 +563,7 @@ impl VolumeStore {
             self.map.become_dirty(page);
         }
         self.take_swaps_back();
+        (self.map).give_locations(self.pieces.end_checkpoint(false).into_iter());
         // The same parity, so the same copies; another number, so that what this attempt wrote is never taken for the next one's.
         self.checkpoints.next += 2;
         self.checkpoints.released.append(&mut running.releasing);
@@ -570,16 +576,15 @@ impl VolumeStore {
 
     fn step_punches(&mut self) {
         while self.checkpoints.punches_in_flight < PUNCHES_IN_FLIGHT_MAX
-            && let Some((slot, count)) = self.checkpoints.punches.pop_front()
+            && let Some((slot, all)) = self.checkpoints.punches.pop_front()
         {
             self.checkpoints.punches_in_flight += 1;
-            let offset = u64::from(slot) * SLOT_BYTES;
-            let op = DiskOp::Punch {
-                file: self.files.data,
-                offset,
-                length: u64::from(count) * SLOT_BYTES,
-            };
-            self.submit(Job::Punch { slot, count }, op);
+            let count = self.pieces.batch_of(slot, all);
+            if count < all {
+                (self.checkpoints.punches).push_front((slot + count, all - count));
+            }
+            let (offset, length) = (u64::from(slot) * SLOT_BYTES, u64::from(count) * SLOT_BYTES);
+            self.submit_punch(Job::Punch { slot, count }, offset, length);
         }
     }
 
@@ -590,6 +595,14 @@ impl VolumeStore {
 }
 
 impl PageWrite {
+    /// Two writes, so that one that is lost or goes astray costs one copy.
+    fn twice(location: u32, bytes: Bytes) -> [PageWrite; 2] {
+        pair_offsets(location).map(|offset| PageWrite::Copy {
+            offset,
+            bytes: bytes.clone(),
+        })
+    }
+
     fn into_op(self, superblock: &Superblock, files: super::Files) -> DiskOp {
         let Superblock {
             volume, generation, ..
@@ -619,7 +632,7 @@ impl PageWrite {
                     super::format::encode_map_page(name, generation, &entries),
                 )
             }
-            PageWrite::Log { offset, bytes } => (files.map, offset, bytes),
+            PageWrite::Copy { offset, bytes } => (files.map, offset, bytes),
             PageWrite::Root { offset, bytes } => {
                 (files.roots[root_index(generation)], offset, bytes)
             }

@@ -1,7 +1,7 @@
 //! Which changed headers a checkpoint logs and which it writes whole, and the folding that keeps the log short (decision 69).
 
 use super::block_set::BlockSet;
-use super::format::{Entry, LOG_RECORDS, LogPage, Record};
+use super::format::{Entry, LOG_RECORDS, LogPage, PIECE_BLOCKS, ROOT_LOG_BYTES, Record};
 use super::header_cache::{Change, Changed};
 use super::{CLEAN_HEADERS_MIN, DIRTY_HEADERS_WANTED_MAX, VolumeStore};
 use bytes::Bytes;
@@ -10,6 +10,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 /// A header with more written blocks is written whole.
 const BLOCKS_LOGGED_MAX: u64 = 16;
+// So a checkpoint that exchanges pieces syncs `map` with the piece table, and `headers` with its length for every slot that the table names.
+const _: () = assert!(BLOCKS_LOGGED_MAX < PIECE_BLOCKS);
 /// The log's length in records: for each slot in use, and at most for each header that may be cached. Scattered writes fold each header once
 /// in the time in which the log is filled.
 const RECORDS_A_SLOT: usize = 32;
@@ -91,7 +93,7 @@ impl VolumeStore {
         let is_logged = self.logs_from.is_some_and(|min| logged.len() >= min)
             && self.header_log_pages() + pages <= self.log_pages_wanted() + PAGES_BEHIND_MAX
             && self.starving.tickets.is_empty()
-            && self.make_room_to_list(pages, disk).is_ok()
+            && self.make_room_to_list(pages * ROOT_LOG_BYTES, disk).is_ok()
             && self.make_room_for_log(pages as u32, disk).is_ok();
         if !is_logged {
             whole.append(&mut logged);

@@ -1,4 +1,4 @@
-//! The pages of a volume's folder as bytes: superblock, extent header, map page, log page, root. See `docs/decisions/0003-extents-format.md`.
+//! The pages of a volume's folder as bytes: superblock, extent header, map page, log page, piece page, root. See `docs/decisions/0003-extents-format.md`.
 //!
 //! Each page begins alike: `magic u32 · version u16 · 0 u16 · volume u64 · generation u64 · two u32 of its own · …`, with the
 //! page's CRC-32 (over the page with this field zero) at byte 60. All integers little-endian. Every decoder is total.
@@ -20,13 +20,19 @@ pub(super) const SLOT_BYTES: u64 = EXTENT_BLOCKS * isthmus_engine::BLOCK_BYTES;
 pub(super) const PAGE_BYTES: usize = 4096;
 /// Entries in a map page.
 pub(super) const PAGE_ENTRIES: u32 = 504;
+/// Pieces in a slot, and blocks in a piece.
+pub(super) const PIECES: usize = 8;
+pub(super) const PIECE_BLOCKS: u64 = 32;
+/// Slots in a page of the piece table.
+pub(super) const PAGE_SLOTS: u32 = ((PAGE_BYTES - HEAD_BYTES) / (4 * PIECES)) as u32;
 /// Bytes that a disk writes whole or not at all.
 const SECTOR_BYTES: usize = 512;
 
 const VERSION: u16 = 1;
-/// Added to [`VERSION`] in the root of a store with layers, and of a store with a header log. Other pages keep [`VERSION`].
+/// Added to [`VERSION`] in the root of a store with layers, with a header log, and with a piece table. Other pages keep [`VERSION`].
 const WITH_LAYERS: u16 = 1;
 const WITH_LOG: u16 = 2;
+const WITH_PIECES: u16 = 4;
 /// Bytes of a [`Record`], and how many a page of the log has room for.
 const RECORD_BYTES: usize = 17;
 pub(super) const LOG_RECORDS: usize = (PAGE_BYTES - HEAD_BYTES) / RECORD_BYTES;
@@ -36,6 +42,7 @@ const MAGIC_SUPERBLOCK: u32 = u32::from_le_bytes(*b"IsSB");
 const MAGIC_HEADER: u32 = u32::from_le_bytes(*b"IsEH");
 const MAGIC_MAP: u32 = u32::from_le_bytes(*b"IsMP");
 const MAGIC_LOG: u32 = u32::from_le_bytes(*b"IsHL");
+const MAGIC_PIECES: u32 = u32::from_le_bytes(*b"IsPT");
 const MAGIC_ROOT: u32 = u32::from_le_bytes(*b"IsRT");
 const HEAD_BYTES: usize = 64;
 const CRC_AT: usize = 60;
@@ -45,7 +52,7 @@ const _: () = assert!(
     "a map page is full"
 );
 
-/// Where a block of a slot is in the data file.
+/// Where a block of a slot is in the data file, unless the piece table says otherwise.
 pub(super) fn data_offset(slot: u32, block: u64) -> u64 {
     u64::from(slot) * SLOT_BYTES + block * isthmus_engine::BLOCK_BYTES
 }
@@ -126,7 +133,7 @@ impl Head {
         }
         let version = u16::from_le_bytes(get(page, 4));
         let added = if magic == MAGIC_ROOT {
-            WITH_LAYERS + WITH_LOG
+            WITH_LAYERS + WITH_LOG + WITH_PIECES
         } else {
             0
         };
@@ -419,11 +426,6 @@ impl LogPage {
         }
     }
 
-    /// Where its copies are in the map file.
-    pub(super) fn offsets(self) -> [u64; 2] {
-        [0, 1].map(|copy| (u64::from(self.location) * 2 + copy) * PAGE_BYTES as u64)
-    }
-
     pub(super) fn encode(self, volume: VolumeId, records: &[Record]) -> Bytes {
         assert!(records.len() <= LOG_RECORDS, "{} records", records.len());
         let mut page = vec![0; PAGE_BYTES];
@@ -458,6 +460,55 @@ impl LogPage {
             })
         });
         records.collect()
+    }
+}
+
+/// Where the two pages of a location are in the map file.
+pub(super) fn pair_offsets(location: u32) -> [u64; 2] {
+    [0, 1].map(|copy| (u64::from(location) * 2 + copy) * PAGE_BYTES as u64)
+}
+
+/// For each slot of a page of the piece table, and each of its pieces: the slot in whose part of the data file the piece lies.
+pub(super) type Places = [[u32; PIECES]; PAGE_SLOTS as usize];
+
+/// A page of the piece table. Like a page of the log, it never changes and has two copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct PiecePage {
+    pub(super) index: u32,
+    pub(super) location: u32,
+    /// The checkpoint that wrote it.
+    pub(super) generation: u64,
+}
+
+impl PiecePage {
+    fn head(self, volume: VolumeId) -> Head {
+        Head {
+            magic: MAGIC_PIECES,
+            volume,
+            generation: self.generation,
+            own: [self.index, self.location],
+        }
+    }
+
+    pub(super) fn encode(self, volume: VolumeId, places: &Places) -> Bytes {
+        let mut page = vec![0; PAGE_BYTES];
+        for (at, place) in places.as_flattened().iter().enumerate() {
+            put(&mut page, HEAD_BYTES + 4 * at, place.to_le_bytes());
+        }
+        self.head(volume).seal(&mut page);
+        Bytes::from(page)
+    }
+
+    /// The places in one copy.
+    pub(super) fn decode(self, page: &[u8], volume: VolumeId) -> Result<Box<Places>, PageFault> {
+        let page = &*corrected(page);
+        if Head::check(page, MAGIC_PIECES)? != self.head(volume) {
+            return Err(PageFault::Foreign);
+        }
+        let place = |at: usize| u32::from_le_bytes(get(page, HEAD_BYTES + 4 * at));
+        Ok(Box::new(std::array::from_fn(|slot| {
+            std::array::from_fn(|piece| place(slot * PIECES + piece))
+        })))
     }
 }
 
@@ -561,6 +612,8 @@ pub(super) struct Root {
     pub(super) holes: Option<Holes>,
     /// Oldest first. While it is empty, versions before 0.3 read the root.
     pub(super) log: Vec<LogPage>,
+    /// While it is empty, versions before 0.4 read the root.
+    pub(super) pieces: Vec<PiecePage>,
     pub(super) state: Vec<u8>,
 }
 
@@ -568,6 +621,8 @@ pub(super) struct Root {
 const ROOT_PAGE_BYTES: [usize; 2] = [16, 20];
 /// Bytes for each page of the log.
 pub(super) const ROOT_LOG_BYTES: usize = 12;
+/// Bytes for each page of the piece table.
+pub(super) const ROOT_PIECES_BYTES: usize = 16;
 
 impl Root {
     /// The length that the head at the start of `file` gives its root. Nothing is verified yet.
@@ -578,7 +633,12 @@ impl Root {
         (HEAD_BYTES as u64 + pages * ROOT_PAGE_BYTES[usize::from(is_layered)] as u64)
             .checked_add(u64::from_le_bytes(get(head, 32)))?
             .checked_add(u64::from_le_bytes(get(head, 40)))?
-            .checked_add(u64::from_le_bytes(get(head, 48)))
+            .checked_add(u64::from_le_bytes(get(head, 48)))?
+            .checked_add(Root::pieces_bytes(head))
+    }
+
+    fn pieces_bytes(head: &[u8]) -> u64 {
+        u64::from(u32::from_le_bytes(get(head, 56))) * ROOT_PIECES_BYTES as u64
     }
 
     fn is_layered(head: &[u8]) -> bool {
@@ -618,9 +678,9 @@ impl Root {
         put(&mut out, 40, (holes.len() as u64).to_le_bytes());
         let log_bytes = self.log.len() * ROOT_LOG_BYTES;
         put(&mut out, 48, (log_bytes as u64).to_le_bytes());
-        out.reserve_exact(
-            self.pages.len() * ROOT_PAGE_BYTES[1] + holes.len() + log_bytes + self.state.len(),
-        );
+        put(&mut out, 56, (self.pieces.len() as u32).to_le_bytes());
+        let lists = self.pages.len() * ROOT_PAGE_BYTES[1] + self.pieces.len() * ROOT_PIECES_BYTES;
+        out.reserve_exact(lists + holes.len() + log_bytes + self.state.len());
         for page in &self.pages {
             out.extend(page.index.to_le_bytes());
             out.extend(page.location.to_le_bytes());
@@ -635,11 +695,17 @@ impl Root {
             out.extend(page.location.to_le_bytes());
             out.extend(page.generation.to_le_bytes());
         }
+        for page in &self.pieces {
+            out.extend(page.index.to_le_bytes());
+            out.extend(page.location.to_le_bytes());
+            out.extend(page.generation.to_le_bytes());
+        }
         out.extend(&self.state);
         let pages = u32::try_from(self.pages.len()).expect("pages are numbered by 32 bits");
         let version = VERSION
             + WITH_LAYERS * u16::from(self.holes.is_some())
-            + WITH_LOG * u16::from(!self.log.is_empty());
+            + WITH_LOG * u16::from(!self.log.is_empty())
+            + WITH_PIECES * u16::from(!self.pieces.is_empty());
         Head {
             magic: MAGIC_ROOT,
             volume,
@@ -664,7 +730,9 @@ impl Root {
         let holes_bytes = u64::from_le_bytes(get(bytes, 40));
         let pages_bytes = u64::from(pages) * page_bytes as u64;
         let log_bytes = u64::from_le_bytes(get(bytes, 48));
-        let all = (pages_bytes.saturating_add(holes_bytes)).saturating_add(log_bytes);
+        let pieces_bytes = Root::pieces_bytes(bytes);
+        let all =
+            ((pages_bytes + pieces_bytes).saturating_add(holes_bytes)).saturating_add(log_bytes);
         let fits = (bytes.len() - HEAD_BYTES) as u64 == all.saturating_add(state_bytes);
         let ours = head.volume == superblock.volume && head.generation == superblock.generation;
         if !fits || !ours || map != superblock.live_map {
@@ -672,7 +740,15 @@ impl Root {
         }
         let (pages, rest) = bytes[HEAD_BYTES..].split_at(pages_bytes as usize);
         let (holes, rest) = rest.split_at(holes_bytes as usize);
-        let (log, state) = rest.split_at(log_bytes as usize);
+        let (log, rest) = rest.split_at(log_bytes as usize);
+        let (pieces, state) = rest.split_at(pieces_bytes as usize);
+        let pieces = pieces
+            .chunks_exact(ROOT_PIECES_BYTES)
+            .map(|page| PiecePage {
+                index: u32::from_le_bytes(get(page, 0)),
+                location: u32::from_le_bytes(get(page, 4)),
+                generation: u64::from_le_bytes(get(page, 8)),
+            });
         let log = log.chunks_exact(ROOT_LOG_BYTES).map(|page| LogPage {
             location: u32::from_le_bytes(get(page, 0)),
             generation: u64::from_le_bytes(get(page, 4)),
@@ -692,6 +768,7 @@ impl Root {
             pages: pages.collect(),
             holes: holes.transpose()?,
             log: log.collect(),
+            pieces: pieces.collect(),
             state: state.to_vec(),
         })
     }

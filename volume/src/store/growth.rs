@@ -171,6 +171,7 @@ impl VolumeStore {
         let Some((first, count)) = self.slots.unallocated_run(self.run_slots_max(lacking)) else {
             return self.grow_files(lacking, disk);
         };
+        let count = self.pieces.batch_of(first, count);
         if self.allocate_slots(first, count, disk).is_err()
             && let Err(error) = self.allocate_slots(first, 1, disk)
         {
@@ -255,7 +256,7 @@ impl VolumeStore {
     fn allocate_slots<D: Disk>(&mut self, first: u32, count: u32, disk: &mut D) -> io::Result<()> {
         self.reserve_headers(first, count, disk)?;
         let (offset, bytes) = (u64::from(first), u64::from(count));
-        disk.reserve(self.files.data, offset * SLOT_BYTES, bytes * SLOT_BYTES)?;
+        self.reserve_data(offset * SLOT_BYTES, bytes * SLOT_BYTES, disk)?;
         self.slots.become_allocated(first, count);
         Ok(())
     }

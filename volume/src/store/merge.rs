@@ -12,7 +12,7 @@ use super::requests::Work;
 use super::{Job, StoreOp, VolumeStore};
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, BlockRange};
-use isthmus_journal::{Disk, DiskOp, Done};
+use isthmus_journal::{Disk, Done};
 use isthmus_mutation::Mutation;
 use std::collections::BTreeSet;
 use std::io;
@@ -140,12 +140,8 @@ impl VolumeStore {
             return self.end_merging(extent, &merging);
         };
         self.merging.insert(extent, merging);
-        let op = DiskOp::Read {
-            file: self.files.data,
-            offset: data_offset(from, first),
-            length: ((last + 1 - first) * BLOCK_BYTES) as usize,
-        };
-        self.submit(Job::MergeRead { extent }, op);
+        let length = (last + 1 - first) * BLOCK_BYTES;
+        self.submit_read(Job::MergeRead { extent }, data_offset(from, first), length);
     }
 
     /// The blocks go on unchecked, with their checksums: a bad one stays bad.
@@ -164,13 +160,8 @@ impl VolumeStore {
         let base = blocks.bounds().map_or(0, |(first, _)| first);
         for (first, count) in blocks.runs(0) {
             let at = ((first - base) * BLOCK_BYTES) as usize;
-            let op = DiskOp::Write {
-                file: self.files.data,
-                offset: data_offset(to, first),
-                parts: [bytes.slice(at..at + (count * BLOCK_BYTES) as usize)].into(),
-                durable: false,
-            };
-            self.submit(Job::MergeWrite { extent }, op);
+            let data = bytes.slice(at..at + (count * BLOCK_BYTES) as usize);
+            self.submit_write(Job::MergeWrite { extent }, data_offset(to, first), &data);
         }
         // All else in this extent waits for them.
         self.hurried = true;

@@ -1,4 +1,4 @@
-//! Formatting and opening a volume's folder. Opening reads the superblock, the root, the log of header changes and the map pages
+//! Formatting and opening a volume's folder. Opening reads the superblock, the root, the log of header changes, the piece table and the map pages
 //! that were ever written: no headers, and no data.
 
 use super::checkpoint::{
@@ -7,15 +7,18 @@ use super::checkpoint::{
 use super::extent_map::ExtentMap;
 use super::format::{
     EXTENT_BLOCKS, Entries, Entry, MapPageName, PAGE_BYTES, PAGE_ENTRIES, PageFault, Root,
-    SLOT_BYTES, StoredPage, Superblock, decode_map_page,
+    SLOT_BYTES, StoredPage, Superblock, decode_map_page, pair_offsets,
 };
 use super::growth::{headers_bytes, map_bytes};
 use super::header_cache::HeaderCache;
 use super::header_log::HeaderLog;
 use super::layers::Layers;
+use super::pieces::PieceTable;
 use super::rebuild;
 use super::slots::Slots;
 use super::{BLOCKS_MAX, CLEAN_HEADERS_MIN, Files, StoreError, VolumeSpec, VolumeStore};
+use bytes::Bytes;
+use isthmus_engine::VolumeId;
 use isthmus_journal::error::is_media_error;
 use isthmus_journal::{Disk, FileId, OpIds};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -59,6 +62,7 @@ impl VolumeStore {
             pages: Vec::new(),
             holes: None,
             log: Vec::new(),
+            pieces: Vec::new(),
             state,
         }
         .encode(spec.volume, 0);
@@ -117,16 +121,17 @@ impl VolumeStore {
         let root = read_root(disk, &files, &superblock, root_room, &mut recovered)?;
         let mut slots = Slots::default();
         slots.grow(capacity);
-        let mut log = read_log(
+        let mut copies = Copies {
             disk,
-            &files,
-            (&superblock, &root),
-            map_pairs,
-            &mut recovered,
-        )?;
+            file: files.map,
+            pairs: map_pairs,
+            recovered: &mut recovered,
+        };
+        let mut log = copies.read_log(&root, superblock.volume)?;
+        let pieces = copies.read_pieces(&root, superblock.volume, capacity)?;
         let map = read_map(
             disk,
-            (&files, &log),
+            (&files, &log, &pieces),
             (&superblock, &root),
             map_pairs,
             &mut slots,
@@ -166,6 +171,8 @@ impl VolumeStore {
             ids: OpIds::new(tag),
             map,
             slots,
+            pieces,
+            splits: BTreeMap::new(),
             may_have_spare_space: false,
             reserved: Default::default(),
             kept_before: capacity,
@@ -346,45 +353,79 @@ fn read_root<D: Disk>(
         .or_else(|_| Root::decode_corrected(&second, superblock))
 }
 
-fn read_log<D: Disk>(
-    disk: &mut D,
-    files: &Files,
-    (superblock, root): (&Superblock, &Root),
-    map_pairs: u32,
-    recovered: &mut Vec<&'static str>,
-) -> Result<HeaderLog, StoreError> {
-    const NAME: &str = "header log";
-    let mut log = HeaderLog::default();
-    for page in &root.log {
-        if page.location >= map_pairs {
-            return Err(StoreError::Damaged(NAME));
+/// Reads the pages that have two equal copies in the map file.
+struct Copies<'a, D> {
+    disk: &'a mut D,
+    file: FileId,
+    pairs: u32,
+    recovered: &'a mut Vec<&'static str>,
+}
+
+impl<D: Disk> Copies<'_, D> {
+    /// Reads one page, and repairs a damaged copy.
+    fn read<T>(
+        &mut self,
+        (name, location): (&'static str, u32),
+        decode: impl Fn(&[u8]) -> Result<T, PageFault>,
+        encode: impl Fn(&T) -> Bytes,
+    ) -> Result<T, StoreError> {
+        if location >= self.pairs {
+            return Err(StoreError::Damaged(name));
         }
         let mut copy = |offset| {
-            read_or_blank(disk, files.map, offset, PAGE_BYTES, NAME)
-                .map(|bytes| page.decode(&bytes, superblock.volume))
+            read_or_blank(self.disk, self.file, offset, PAGE_BYTES, name).map(|it| decode(&it))
         };
-        let [first, second] = page.offsets();
-        let (records, damaged) = match (copy(first)?, copy(second)?) {
-            (Ok(records), Ok(_)) => (records, None),
-            (Ok(records), Err(_)) => (records, Some(second)),
-            (Err(_), Ok(records)) => (records, Some(first)),
-            (Err(fault), Err(_)) => return Err(StoreError::of_page(NAME, fault)),
+        let [first, second] = pair_offsets(location);
+        let (content, damaged) = match (copy(first)?, copy(second)?) {
+            (Ok(content), Ok(_)) => return Ok(content),
+            (Ok(content), Err(_)) => (content, second),
+            (Err(_), Ok(content)) => (content, first),
+            (Err(fault), Err(_)) => return Err(StoreError::of_page(name, fault)),
         };
-        if let Some(offset) = damaged {
-            // If that fails, the sound copy still does.
-            let _ = disk.write_now(files.map, offset, &page.encode(superblock.volume, &records));
-            if !recovered.contains(&NAME) {
-                recovered.push(NAME);
-            }
+        // If that fails, the sound copy still does.
+        let _ = self.disk.write_now(self.file, damaged, &encode(&content));
+        if !self.recovered.contains(&name) {
+            self.recovered.push(name);
         }
-        log.append(*page, &records);
+        Ok(content)
     }
-    Ok(log)
+
+    fn read_log(&mut self, root: &Root, volume: VolumeId) -> Result<HeaderLog, StoreError> {
+        let mut log = HeaderLog::default();
+        for page in &root.log {
+            let records = self.read(
+                ("header log", page.location),
+                |bytes| page.decode(bytes, volume),
+                |records| page.encode(volume, records),
+            )?;
+            log.append(*page, &records);
+        }
+        Ok(log)
+    }
+
+    fn read_pieces(
+        &mut self,
+        root: &Root,
+        volume: VolumeId,
+        capacity: u32,
+    ) -> Result<PieceTable, StoreError> {
+        const NAME: &str = "piece table";
+        let mut pieces = PieceTable::default();
+        for page in &root.pieces {
+            let places = self.read(
+                (NAME, page.location),
+                |bytes| page.decode(bytes, volume),
+                |places| page.encode(volume, places),
+            )?;
+            pieces.add_stored(*page, places);
+        }
+        (pieces.fits(capacity).then_some(pieces)).ok_or(StoreError::Damaged(NAME))
+    }
 }
 
 fn read_map<D: Disk>(
     disk: &mut D,
-    (files, log): (&Files, &HeaderLog),
+    (files, log, pieces): (&Files, &HeaderLog, &PieceTable),
     (superblock, root): (&Superblock, &Root),
     map_pairs: u32,
     slots: &mut Slots,
@@ -432,9 +473,14 @@ fn read_map<D: Disk>(
     }
     for (stored, name, page) in to_rebuild.values() {
         let free = (0..slots.capacity()).filter(|slot| slots.is_free(*slot));
-        let (entries, is_exact) =
-            rebuild::map_page(disk, (files, log), (*name, stored.generation), page, free)
-                .map_err(StoreError::io("rebuild the volume's damaged map"))?;
+        let (entries, is_exact) = rebuild::map_page(
+            disk,
+            (files, log, pieces),
+            (*name, stored.generation),
+            page,
+            free,
+        )
+        .map_err(StoreError::io("rebuild the volume's damaged map"))?;
         // With layers, a wrong guess would hide a lower layer's blocks, or uncover them.
         if !is_exact && root.pages.iter().any(|page| page.layer > 0) {
             return Err(StoreError::of_page("map", PageFault::Damaged));
@@ -443,6 +489,7 @@ fn read_map<D: Disk>(
         recovered.push("map");
     }
     (to_rebuild.values()).for_each(|(stored, ..)| map.become_dirty(**stored));
-    map.find_free_locations(root.log.iter().map(|page| page.location));
+    let logged = root.log.iter().map(|page| page.location);
+    map.find_free_locations(logged.chain(root.pieces.iter().map(|page| page.location)));
     Ok(map)
 }

@@ -6,7 +6,7 @@ use super::format::{EXTENT_BLOCKS, data_offset};
 use super::layers::{Cover, Layers};
 use super::{Job, VolumeStore};
 use isthmus_engine::BLOCK_BYTES;
-use isthmus_journal::{DiskOp, Done};
+use isthmus_journal::Done;
 use std::io;
 
 /// Above layer 0, runs of blocks up to so far apart are read in one go. Farther ones are not: a hundred layers would each be read whole.
@@ -81,12 +81,8 @@ impl VolumeStore {
     }
 
     fn read_data(&mut self, read: DataRead) {
-        let op = DiskOp::Read {
-            file: self.files.data,
-            offset: data_offset(read.slot, read.first),
-            length: (read.count * BLOCK_BYTES) as usize,
-        };
-        self.submit(Job::Read(read), op);
+        let offset = data_offset(read.slot, read.first);
+        self.submit_read(Job::Read(read), offset, read.count * BLOCK_BYTES);
     }
 
     pub(super) fn on_read(&mut self, read: DataRead, result: io::Result<Done>) {

@@ -10,6 +10,7 @@ use super::format::{
 };
 use super::header_log::HeaderLog;
 use super::parts::header_offset;
+use super::pieces::PieceTable;
 use isthmus_engine::{BLOCK_BYTES, VolumeId, block_checksum};
 use isthmus_journal::Disk;
 use std::io;
@@ -18,7 +19,7 @@ use std::io;
 /// `free_slots` are those that no other page has.
 pub(super) fn map_page<D: Disk>(
     disk: &mut D,
-    (files, log): (&Files, &HeaderLog),
+    (files, log, pieces): (&Files, &HeaderLog, &PieceTable),
     (name, generation): (MapPageName, u64),
     damaged: &[u8],
     free_slots: impl Iterator<Item = u32>,
@@ -52,7 +53,8 @@ pub(super) fn map_page<D: Disk>(
         log.apply(extent, entry, &mut header);
         let found = Some((is_named, written, Entry::pack(Some(entry))));
         if found > newest[at]
-            && (is_named || holds_data(disk, files, (name.volume, extent, slot), &header)?)
+            && (is_named
+                || holds_data(disk, (files, pieces), (name.volume, extent, slot), &header)?)
         {
             newest[at] = found;
         }
@@ -67,13 +69,13 @@ pub(super) fn map_page<D: Disk>(
 /// Whether the slot still holds any block that the header describes. Zeroes prove nothing: a punched slot has them too.
 fn holds_data<D: Disk>(
     disk: &mut D,
-    files: &Files,
+    (files, pieces): (&Files, &PieceTable),
     (volume, extent, slot): (VolumeId, u32, u32),
     header: &Header,
 ) -> io::Result<bool> {
     let mut data = vec![0; BLOCK_BYTES as usize];
     for at in header.present.positions() {
-        disk.read_now(files.data, data_offset(slot, at), &mut data)?;
+        disk.read_now(files.data, pieces.locate(data_offset(slot, at)), &mut data)?;
         let block = u64::from(extent) * EXTENT_BLOCKS + at;
         if data.iter().any(|byte| *byte != 0)
             && block_checksum(volume, block, &data) == header.checksums[at as usize]

@@ -3,6 +3,8 @@
 use super::block_set::BlockSet;
 use super::extent_map::extent_of;
 use super::format::{EXTENT_BLOCKS, data_offset};
+use super::pieces::are_pieces;
+use super::successors::Id;
 use super::{Job, VolumeStore};
 use bytes::Bytes;
 use isthmus_engine::{BLOCK_BYTES, BlockRange};
@@ -16,23 +18,29 @@ use std::sync::Arc;
 /// The slots of a write's first and last block. It has at most an extent's length, so there are no others.
 pub type Place = [u32; 2];
 
+/// What a write is part of. That decides which successors it may begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pattern {
+    /// Nothing: it begins none.
+    None,
+    /// A stream: an extent whose first block it has gets one.
+    Stream,
+    /// Long writes in random order: its whole pieces get one. Versions before 0.4 can't open the store after that.
+    Scattered,
+}
+
 /// A write of which some blocks are on their way to successors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Staged {
     number: u64,
-    slots: [Option<u32>; 2],
+    pub(super) successors: [Option<Id>; 2],
 }
 
 impl Staged {
     /// Where it is, if all its blocks are staged.
     #[must_use]
     pub fn place(self) -> Option<Place> {
-        Some([self.slots[0]?, self.slots[1]?])
-    }
-
-    /// The successors that it went to.
-    pub fn slots(self) -> impl Iterator<Item = u32> {
-        self.slots.into_iter().flatten()
+        Some([self.successors[0]?.slot, self.successors[1]?.slot])
     }
 }
 
@@ -91,8 +99,8 @@ fn parts(range: BlockRange) -> impl Iterator<Item = (u32, u64, u64, u64)> {
 }
 
 impl VolumeStore {
-    /// Writes blocks to the successors that have room for them; nothing that is read changes. With `streams`, an extent whose first block is
-    /// among them gets a new one. If the write is committed later, [`VolumeStore::write_in`] must get a clone of this very `checksums`.
+    /// Writes blocks to the successors that have room for them; nothing that is read changes. If the write is committed later,
+    /// [`VolumeStore::write_in`] must get a clone of this very `checksums`.
     ///
     /// # Panics
     /// When the range is empty, or longer than an extent.
@@ -100,35 +108,48 @@ impl VolumeStore {
         &mut self,
         range: BlockRange,
         (data, checksums): (&Bytes, &Arc<[u32]>),
-        streams: bool,
+        pattern: Pattern,
         disk: &mut D,
     ) -> Option<Staged> {
         assert!((1..=EXTENT_BLOCKS).contains(&range.count), "{range:?}");
-        let (number, mut slots) = (self.staging.last + 1, [None; 2]);
+        let (number, mut successors) = (self.staging.last + 1, [None; 2]);
         for (extent, first, count, before) in parts(range) {
-            let (blocks, begins) = (BlockSet::range(first, count), streams && first == 0);
-            let slot = self.successor_for((extent, blocks), checksums, begins, disk);
-            slots[usize::from(before > 0)..].fill(slot);
-            let Some(slot) = slot else { continue };
-            let bytes = (before * BLOCK_BYTES) as usize..((before + count) * BLOCK_BYTES) as usize;
-            let op = DiskOp::Write {
-                file: self.files.data,
-                offset: data_offset(slot, first),
-                parts: [data.slice(bytes)].into(),
-                durable: false,
+            let blocks = BlockSet::range(first, count);
+            let span = match pattern {
+                Pattern::Stream if first == 0 => Some(BlockSet::ALL),
+                Pattern::Scattered if are_pieces(first, count) => Some(blocks),
+                _ => None,
             };
-            self.submit(Job::Stage { slot, number }, op);
+            let id = self.successor_for((extent, blocks), checksums, span, disk);
+            successors[usize::from(before > 0)..].fill(id);
+            let Some(id) = id else { continue };
+            let bytes = (before * BLOCK_BYTES) as usize..((before + count) * BLOCK_BYTES) as usize;
+            let offset = data_offset(id.slot, first);
+            self.submit_write(Job::Stage { id, number }, offset, &data.slice(bytes));
             self.staging.writing.push_back(number);
             (self.staging.last, self.hurried) = (number, true);
         }
-        (self.staging.last == number).then_some(Staged { number, slots })
+        (self.staging.last == number).then_some(Staged { number, successors })
     }
 
-    /// Whether staging this write of a stream would block now: see [`VolumeStore::reserve_would_wait`].
-    pub fn staging_would_wait<D: Disk>(&self, range: BlockRange, disk: &mut D) -> bool {
-        parts(range).any(|(_, first, ..)| first == 0)
-            && !self.has_reserved_spare()
-            && self.reserve_would_wait(disk)
+    /// Whether staging this write would block now: see [`VolumeStore::reserve_would_wait`].
+    pub fn staging_would_wait<D: Disk>(
+        &mut self,
+        range: BlockRange,
+        pattern: Pattern,
+        disk: &mut D,
+    ) -> bool {
+        let may_take_space = match pattern {
+            Pattern::None => false,
+            Pattern::Stream => {
+                parts(range).any(|(_, first, ..)| first == 0) && !self.has_reserved_spare()
+            }
+            Pattern::Scattered => {
+                let all = parts(range).map(|(_, first, count, _)| BlockSet::range(first, count));
+                self.may_grow_for(all.fold(BlockSet::EMPTY, BlockSet::or))
+            }
+        };
+        may_take_space && self.reserve_would_wait(disk)
     }
 
     /// Has this write, and those staged before it, made durable.
@@ -148,7 +169,7 @@ impl VolumeStore {
         }
     }
 
-    pub(super) fn on_staged(&mut self, slot: u32, number: u64, has_failed: bool) {
+    pub(super) fn on_staged(&mut self, id: Id, number: u64, has_failed: bool) {
         let staging = &mut self.staging;
         let at = staging.writing.iter().position(|it| *it == number);
         staging.writing.remove(at.expect("a write completes once"));
@@ -156,7 +177,7 @@ impl VolumeStore {
             staging.failed = staging.failed.max(staging.last);
         }
         self.checkpoints.note_written(0);
-        self.end_write_to_successor(slot, has_failed);
+        self.end_write_to_successor(id, has_failed);
     }
 
     /// One sync at a time, for all that is written by then.
@@ -229,7 +250,7 @@ impl VolumeStore {
             }
             let at = out.len();
             out.resize(at + (count * BLOCK_BYTES) as usize, 0);
-            match disk.read_now(self.files.data, data_offset(slot, first), &mut out[at..]) {
+            match self.read_data_now(data_offset(slot, first), &mut out[at..], disk) {
                 Err(error) if is_media_error(&error) => {}
                 read => {
                     read?;
@@ -238,7 +259,7 @@ impl VolumeStore {
             }
             // A bad sector costs its own block, which then fails its checksum.
             for (block, to) in (first..).zip(out[at..].chunks_exact_mut(BLOCK_BYTES as usize)) {
-                match disk.read_now(self.files.data, data_offset(slot, block), to) {
+                match self.read_data_now(data_offset(slot, block), to, disk) {
                     Err(error) if is_media_error(&error) => to.fill(0),
                     read => read?,
                 }

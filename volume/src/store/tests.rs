@@ -7,5 +7,6 @@ mod layers;
 #[path = "../../../tests/src/length.rs"]
 mod length;
 mod ordering;
+mod pieces;
 mod rig;
 mod space;

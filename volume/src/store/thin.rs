@@ -194,10 +194,10 @@ impl VolumeStore {
     }
 
     fn reserve_steps<D: Disk>(&mut self, slot: u32, steps: Steps, disk: &mut D) -> io::Result<()> {
-        let (file, base) = (self.files.data, u64::from(slot) * SLOT_BYTES);
+        let base = u64::from(slot) * SLOT_BYTES;
         if self.lacking(slot, steps) != 0
             && self.reserved.get(slot).or(steps).are_many()
-            && disk.reserve(file, base, SLOT_BYTES).is_ok()
+            && self.reserve_data(base, SLOT_BYTES, disk).is_ok()
         {
             self.reserved.set(slot, Steps::ALL);
         }
@@ -205,7 +205,7 @@ impl VolumeStore {
             let first = u64::from(lacking.trailing_zeros());
             let count = u64::from((lacking >> first).trailing_ones());
             let run = BlockRange::new(first * STEP_BLOCKS, count * STEP_BLOCKS);
-            disk.reserve(file, base + run.start * BLOCK_BYTES, run.bytes())?;
+            self.reserve_data(base + run.start * BLOCK_BYTES, run.bytes(), disk)?;
             self.reserved.add(slot, Steps::of(run, 0));
         }
         Ok(())

@@ -338,6 +338,17 @@ impl<R> Replica<R> {
         self.answer_askers(context);
     }
 
+    /// Streams have given space back, so the shortage may have been their doing. It ends without the usual margin, and the next write that
+    /// needs space finds out. Returns whether there was one.
+    pub(crate) fn end_borrowed_shortage(&mut self, context: &mut Context<'_, R>) -> bool {
+        let ends = self.space.is_borrowed && self.health.is_able();
+        if ends {
+            self.space.found();
+            self.tell(context, Event::SpaceBack);
+        }
+        ends
+    }
+
     fn answer_askers(&mut self, context: &mut Context<'_, R>) {
         let short = self.space.short_since.is_some();
         for to in std::mem::take(&mut self.space.askers) {

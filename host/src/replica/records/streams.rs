@@ -1,4 +1,4 @@
-//! Long writes in a row are written once (decision 28): their blocks go to the store at once, and the journal only names the place.
+//! Long writes are written once (decision 28): their blocks go to the store at once, and the journal only names the place.
 //!
 //! Such a record *waits* until its blocks are durable there, and later records wait behind it. A change of the log takes all that wait into
 //! the journal at once, each with its blocks.
@@ -10,14 +10,19 @@ use bytes::Bytes;
 use isthmus_catalog::Level;
 use isthmus_engine::{BlockRange, RecordKind, Seq, Time, Token};
 use isthmus_journal::Disk;
-use isthmus_volume::{EXTENT_BLOCKS, Progress, Staged};
-use std::collections::{BTreeSet, VecDeque};
+use isthmus_volume::{EXTENT_BLOCKS, Pattern, Progress, Staged, are_pieces};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// An earlier version can't replay such a journal.
 const LEVEL: Level = Level(2);
+/// An earlier version can't open a store with exchanged pieces.
+const SCATTERED_LEVEL: Level = Level::FOURTH;
+/// From this score on, writes of whole pieces count as scattered. An occasional one is not worth fragmenting the volume, and for a client
+/// that waits for each, the second sync costs more than the second copy.
+const SCATTERED_MIN: u8 = 4;
 /// For a shorter write, a second sync costs more than its second copy.
 const LONG_BLOCKS_MIN: u64 = 16;
 /// Streams that are told apart in one volume: copying programs run several.
@@ -76,7 +81,11 @@ impl Streaming {
 pub(in crate::replica) struct Streams {
     /// Where the last ones ended, the newest last.
     ends: VecDeque<u64>,
+    /// A score: a write of whole pieces outside a stream adds one, or takes one away if it comes alone. Any other write resets it.
+    scattered: u8,
     active: Option<Active>,
+    /// Successors were given up, and their space is not back yet.
+    owes_space: bool,
 }
 
 #[derive(Debug)]
@@ -97,10 +106,8 @@ struct Waiting {
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// The store has yet to see it. It may begin successors if it goes on with a stream.
-    New {
-        streams: bool,
-    },
+    /// The store has yet to see it.
+    New(Pattern),
     Staged(Staged),
     /// It is journalled with its blocks when its turn comes.
     Whole,
@@ -151,7 +158,25 @@ impl Streams {
         self.active.as_ref().map(|it| it.over_at)
     }
 
-    /// Notes a write. Returns whether an extent that it begins is likely to be written to its end in long writes.
+    /// Notes a write, and tells what it is part of. It `is_alone` if all earlier records are durable.
+    fn pattern_of(&mut self, range: BlockRange, is_alone: bool, level: Level) -> Pattern {
+        let before = std::mem::take(&mut self.scattered);
+        if self.goes_on_with(range) {
+            return Pattern::Stream;
+        }
+        if level >= SCATTERED_LEVEL && are_pieces(range.start, range.count) {
+            self.scattered = match is_alone {
+                true => before.saturating_sub(1),
+                false => (before + 1).min(2 * SCATTERED_MIN),
+            };
+        }
+        match self.scattered >= SCATTERED_MIN {
+            true => Pattern::Scattered,
+            false => Pattern::None,
+        }
+    }
+
+    /// Returns whether an extent that the write begins is likely to be written to its end in long writes.
     fn goes_on_with(&mut self, range: BlockRange) -> bool {
         let before = self.ends.iter().position(|end| *end == range.start);
         match before {
@@ -179,6 +204,7 @@ impl<R> Replica<R> {
         };
         let range = record.entry.range;
         if record.held_is_enough || !(is_long(range) || self.streams.active.is_some()) {
+            self.streams.scattered = 0;
             return false;
         }
         let may_stage = record.entry.kind == RecordKind::Write
@@ -187,7 +213,10 @@ impl<R> Replica<R> {
             && context.catalog.level >= LEVEL
             && self.engine.is_whole()
             && self.space.short_since().is_none();
-        let streams = may_stage && self.streams.goes_on_with(range);
+        let is_alone = self.engine.log().durable().0 + 1 >= record.entry.position.seq.0;
+        let pattern =
+            may_stage.then(|| (self.streams).pattern_of(range, is_alone, context.catalog.level));
+        let streams = pattern.is_some_and(|it| it != Pattern::None);
         let shared = &context.streaming.waiting_bytes;
         if self.streams.active.is_none() && streams && Arc::strong_count(shared) <= VOLUMES_MAX {
             self.streams.active = Some(Active {
@@ -203,11 +232,7 @@ impl<R> Replica<R> {
             token,
             record: record.clone(),
             since: context.now,
-            step: if may_stage {
-                Step::New { streams }
-            } else {
-                Step::Whole
-            },
+            step: pattern.map_or(Step::Whole, Step::New),
         });
         self.works.wake();
         true
@@ -225,14 +250,14 @@ impl<R> Replica<R> {
         };
         let before = active.waiting.len();
         for waiting in &mut active.waiting {
-            let (Step::New { streams }, record) = (waiting.step, &waiting.record) else {
+            let (Step::New(pattern), record) = (waiting.step, &waiting.record) else {
                 continue;
             };
-            if streams && self.store.staging_would_wait(record.entry.range, disk) {
+            if (self.store).staging_would_wait(record.entry.range, pattern, disk) {
                 break;
             }
             let blocks = (&record.payload.data, &record.payload.checksums);
-            let staged = self.store.stage(record.entry.range, blocks, streams, disk);
+            let staged = self.store.stage(record.entry.range, blocks, pattern, disk);
             waiting.step = Step::Whole;
             let Some(staged) = staged else { continue };
             active.over_at = context.now + OVER_AFTER;
@@ -251,7 +276,7 @@ impl<R> Replica<R> {
                     Progress::Durable => staged.place(),
                     Progress::Failed => None,
                 },
-                Step::New { .. } => break,
+                Step::New(_) => break,
                 Step::Whole => None,
             };
             if let Some(Waiting {
@@ -306,8 +331,7 @@ impl<R> Replica<R> {
     pub(in crate::replica) fn end_successors(&mut self) {
         if self.store.has_successors() {
             let staged = self.window.in_doubt().filter_map(|record| record.staged);
-            let named: BTreeSet<u32> = staged.flat_map(Staged::slots).collect();
-            self.store.end_successors_but(&named);
+            self.store.end_successors_but(staged);
             self.works.wake();
         }
     }
@@ -333,11 +357,24 @@ impl<R> Replica<R> {
         let has_stream = self.streams.active.is_some();
         if has_stream {
             self.store.give_successors_up();
+            self.streams.owes_space |= self.holds_borrowed_space();
             self.works.wake();
         }
         if self.store.has_successors() {
             self.want_checkpoint();
         }
         has_stream
+    }
+
+    fn holds_borrowed_space(&self) -> bool {
+        self.store.has_successors() || self.store.is_giving_space_back()
+    }
+
+    /// Whether the space of the successors that were given up has come back: true once.
+    #[inline]
+    pub(crate) fn take_space_returned(&mut self) -> bool {
+        self.streams.owes_space
+            && !self.holds_borrowed_space()
+            && std::mem::take(&mut self.streams.owes_space)
     }
 }

@@ -13,12 +13,17 @@ fn touched(rig: &Rig, from: usize) -> Vec<bool> {
 
 /// Opens after a crash, checks which checkpoint was found and what it left alone, and redoes the rest.
 fn recover(rig: &mut Rig) {
+    let state = rig.open();
+    redo(rig, &state);
+}
+
+/// The same for a store that was just opened with this state.
+pub(super) fn redo(rig: &mut Rig, state: &[u8]) {
     let submitted = rig.expected.values().filter_map(|expected| match expected {
         super::rig::Expected::Checkpointed(at) => Some(*at),
         _ => None,
     });
     let possible: Vec<usize> = submitted.chain([rig.durable]).collect();
-    let state = rig.open();
     let at = state
         .first_chunk()
         .map_or(0, |at| u64::from_le_bytes(*at) as usize);

@@ -117,7 +117,7 @@ impl Rig {
         }
     }
 
-    fn expect(&mut self, expected: Expected) -> StoreOp {
+    pub(super) fn expect(&mut self, expected: Expected) -> StoreOp {
         self.ops += 1;
         self.expected.insert(self.ops, expected);
         StoreOp(self.ops)
