@@ -66,6 +66,11 @@ impl Budget {
         }
     }
 
+    /// The free bytes without which a checkpoint does not carry records in doubt forward.
+    pub fn room_to_carry(self, in_doubt_bytes: u64) -> u64 {
+        carried_bytes(in_doubt_bytes) + self.capacity_bytes / 16
+    }
+
     /// The occupied bytes above which checkpoints recycle the journal. Below it, they would only copy the records in doubt in a circle.
     /// Writes never wait below it.
     pub fn recycling_bytes(self, in_doubt_bytes: u64) -> u64 {

@@ -1,6 +1,6 @@
 //! The accounts of one node: what its replicas hold in doubt, and what each may add.
 
-use super::budget::{Budget, carried_bytes};
+use super::budget::Budget;
 use super::link::{LinkWindow, STEP_BYTES_MAX, STEP_BYTES_MIN};
 use crate::wire::Credit;
 use isthmus_catalog::Level;
@@ -291,8 +291,13 @@ impl Ledger {
         self.counted_bytes() > self.budget.in_doubt_bytes_max()
     }
 
+    /// Whether `free_bytes` are enough to carry so many bytes in doubt forward, beside what was admitted already.
+    pub fn can_carry(&self, in_doubt_bytes: u64, free_bytes: u64) -> bool {
+        in_doubt_bytes == 0 || free_bytes >= self.budget.room_to_carry(in_doubt_bytes)
+    }
+
     /// Whether `free_bytes` are enough to carry everything in doubt forward.
     pub fn can_carry_all(&self, free_bytes: u64) -> bool {
-        free_bytes >= carried_bytes(self.all_bytes)
+        self.can_carry(self.counted_bytes(), free_bytes)
     }
 }

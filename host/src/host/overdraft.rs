@@ -1,4 +1,5 @@
-//! Recovery of a journal that holds more records in doubt than credit allows, as versions before 0.3 could leave it.
+//! Recovery of a journal that has no room to carry its records in doubt forward. Versions before 0.3 could exceed their credit, and each
+//! crash in a checkpoint leaves one more copy of the records.
 //!
 //! Such a journal can take neither a second copy of its records nor those of its peers, and so nothing is ever committed. The records
 //! can't be dropped, because some of them may have been acknowledged. The journal is doubled instead, until they are within its credit.
@@ -10,7 +11,7 @@ use isthmus_engine::{NodeId, VolumeId};
 use isthmus_journal::{Disk, Journal, JournalError};
 use std::collections::BTreeMap;
 
-/// The ledger of the replicas that a start has recovered. Doubles their journal first if it is overdrawn.
+/// The ledger of the replicas that a start has recovered. Doubles their journal first if it is too full.
 pub(super) fn open_ledger<D: Disk, R>(
     me: NodeId,
     disk: &mut D,
@@ -23,10 +24,8 @@ pub(super) fn open_ledger<D: Disk, R>(
         replica.update_charge(&mut ledger);
     }
     // With room for a second copy, the records can wait for the marks or the promotion that commit them.
-    if ledger.can_carry_all(journal.capacity_bytes() - journal.used_bytes()) {
-        return Ok(ledger);
-    }
-    while ledger.is_overdrawn() {
+    let mut is_too_full = !ledger.can_carry_all(journal.capacity_bytes() - journal.used_bytes());
+    while is_too_full {
         let mib = journal.capacity_bytes() >> 20;
         match journal.double(disk, JOURNAL_FOLDER) {
             Ok(()) => tracing::warn!(
@@ -43,6 +42,7 @@ pub(super) fn open_ledger<D: Disk, R>(
             }
         }
         ledger.set_shape(journal.shape());
+        is_too_full = ledger.is_overdrawn();
     }
     Ok(ledger)
 }

@@ -104,8 +104,7 @@ impl<R> Replica<R> {
 
     /// Whether the records in doubt fit into the journal once more, beside what was admitted already.
     fn has_room_to_carry(&self, context: &Context<'_, R>) -> bool {
-        let carries = carried_bytes(self.window.in_doubt_bytes());
-        carries == 0 || context.journal_room() >= carries + context.journal.capacity_bytes() / 16
+        (context.ledger).can_carry(self.window.in_doubt_bytes(), context.journal_room())
     }
 
     /// Whether a checkpoint may journal this replica's records in doubt again. Only one that frees the oldest segment may use the room that
