@@ -228,6 +228,8 @@ struct Member {
     lost: Option<Time>,
     /// When `Prepare` was sent last.
     prepared: Time,
+    /// It has told this primary where its log ends.
+    has_reported: bool,
     /// It says that it can't take part.
     unable: bool,
     /// Since when it could have gone on: it has done so last, or had nothing to do until then that this replica's own journal had done.

@@ -28,6 +28,7 @@ impl Member {
             heard: now,
             lost: None,
             prepared: now,
+            has_reported: false,
             unable: false,
             could_since: now,
             owes_flush_since: None,
@@ -269,8 +270,12 @@ impl Replica {
         member.heard = now;
         member.round_trip = member.round_trip.min(now.since(member.prepared));
         member.unable = false;
+        let member_is_in_set = member.joiner.is_none();
         self.unable_peers.remove(&from);
-        if self.note_copy_first(now, from, effects) {
+        let drops_records = member_is_in_set && common.is_some_and(|common| common < end);
+        if self.note_copy_first(now, from, effects)
+            || !self.note_report(now, from, effects) && drops_records
+        {
             return;
         }
         let Some(member) = self
@@ -401,9 +406,11 @@ impl Replica {
         if now < primary.wait_until {
             return Wait::OldGrants(primary.wait_until.since(now));
         }
+        let all_have_reported = primary.all_have_reported();
         let missing: Vec<_> = primary
             .members
             .values()
+            .filter(|member| all_have_reported || !member.awaits_rewind())
             .filter(|member| member.stage != Stage::Aligned || member.durable < self.log.end())
             .map(|member| member.replica.node)
             .collect();

@@ -1,12 +1,49 @@
 //! Another replica's log shows that this one lacks records which it had confirmed (I13): its disk went back, or its whole machine did.
 
-use super::{Replica, Role, Stage};
+use super::{Member, Primary, Replica, Role, Stage};
 use crate::damage::Damage;
 use crate::effect::{Effect, Effects};
 use crate::history::History;
 use crate::ids::{NodeId, Seq};
+use crate::time::Time;
+
+impl Member {
+    /// Whether it has reported, and has not been told where the logs meet.
+    pub(super) fn awaits_rewind(&self) -> bool {
+        self.has_reported && self.stage == Stage::Prepared && !self.unable
+    }
+}
+
+impl Primary {
+    /// Whether each member of the set has reported its log.
+    pub(super) fn all_have_reported(&self) -> bool {
+        let mut members = self.members.values();
+        members.all(|member| member.has_reported || member.joiner.is_some())
+    }
+}
 
 impl Replica {
+    /// Notes a report, and returns whether members may drop the records that this primary lacks. They may not while a report is
+    /// missing: it could show that those records are committed, and that this primary was rolled back.
+    pub(super) fn note_report(&mut self, now: Time, from: NodeId, effects: &mut Effects) -> bool {
+        let Some(primary) = self.primary_mut() else {
+            return false;
+        };
+        let was_complete = primary.all_have_reported();
+        if let Some(member) = primary.members.get_mut(&from) {
+            member.has_reported = true;
+        }
+        let is_complete = primary.all_have_reported();
+        if is_complete && !was_complete {
+            let members = primary.members.iter();
+            let waiting = members.filter(|(node, member)| **node != from && member.awaits_rewind());
+            for node in waiting.map(|(node, _)| *node).collect::<Vec<_>>() {
+                self.prepare_member(now, node, effects);
+            }
+        }
+        is_complete
+    }
+
     /// Whether it has stopped for that.
     #[must_use]
     pub fn is_short(&self) -> bool {
