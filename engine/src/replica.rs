@@ -83,6 +83,8 @@ pub struct Replica {
     adopted: Token,
     /// Whether the extents hold everything committed.
     whole: bool,
+    /// What makes `whole` durable.
+    became_whole: Token,
     /// The newest view from kvdb, taken or not.
     view: Option<View>,
     /// To whom this replica has promised to take no higher epoch with another primary, and until when.
@@ -279,6 +281,7 @@ impl Replica {
             configuration: durable.configuration,
             adopted: Token::default(),
             whole: durable.whole,
+            became_whole: Token::default(),
             view: None,
             given,
             leases: BTreeMap::new(),
@@ -357,6 +360,12 @@ impl Replica {
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.whole
+    }
+
+    /// Whether it would also be whole after a power loss. Only then may an operator or kvdb choose it as the set.
+    #[must_use]
+    pub fn is_durably_whole(&self) -> bool {
+        self.whole && self.became_whole <= self.persisted
     }
 
     /// When to call [`Replica::on_tick`] next, if time matters now.
@@ -475,7 +484,7 @@ impl Replica {
             self.log.end()
         );
         self.whole = true;
-        self.persist(Change::Whole, effects);
+        self.became_whole = self.persist(Change::Whole, effects);
     }
 
     /// To whom a promise is out at `now`.

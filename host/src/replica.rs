@@ -349,7 +349,7 @@ impl<R> Replica<R> {
             end: self.engine.log().end(),
             end_epoch: self.engine.end_epoch(),
             committed: self.engine.log().committed(),
-            whole: self.engine.is_whole(),
+            whole: self.engine.is_durably_whole(),
             clients: self.attachment.clients(),
             welcomed: self.attachment.welcomed(),
             copying: self.resync.progress(&self.maps),

@@ -254,7 +254,7 @@ pub struct VolumeStatus {
     pub end_epoch: Epoch,
     /// Its committed position.
     pub committed: Seq,
-    /// Whether its extents hold everything committed.
+    /// Whether its extents hold everything committed, and its journal durably says so.
     pub whole: bool,
     /// Clients attached here.
     pub clients: usize,

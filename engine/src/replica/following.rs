@@ -233,13 +233,13 @@ impl Replica {
         }
         let primary = following.primary;
         self.whole = true;
-        let token = self.persist(Change::Whole, effects);
+        self.became_whole = self.persist(Change::Whole, effects);
         self.send(
             primary,
             Message::Copied {
                 epoch: self.configuration.epoch,
             },
-            Some(token),
+            Some(self.became_whole),
             effects,
         );
     }

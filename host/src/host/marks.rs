@@ -139,7 +139,8 @@ impl<D: Disk, R> Host<D, R> {
     /// What kvdb does not know yet of the replica here.
     fn sighting(&self, id: VolumeId, record: &VolumeRecord) -> Option<Sighting> {
         let replica = self.replicas.get(&id);
-        let replica = replica.filter(|it| it.knows_what_it_holds() && it.engine().is_whole());
+        let replica =
+            replica.filter(|it| it.knows_what_it_holds() && it.engine().is_durably_whole());
         if let Some(said) = &record.stranded {
             let holding = replica.map_or(Holding::Nothing, |replica| self.holding(replica));
             let is_news = said.get(&self.me) != Some(&holding);
