@@ -32,7 +32,8 @@ impl Catalog {
         (is_copy && !Mutation::DateCopiesAsNew.is_on()).then_some(record)
     }
 
-    /// A time that is not after a far copy's data. If no point tells, it is that of the copy's creation.
+    /// A time that is not after a far copy's data. If no point tells, it is the earliest time that the protection knows of,
+    /// because a copy is created only after its first point was cut.
     fn copy_time_ms(&self, id: VolumeId) -> Option<u64> {
         let record = self.protection_of_copy(id)?;
         let is_present =
@@ -40,7 +41,12 @@ impl Catalog {
         let point = self
             .points(record)
             .rfind(|it| is_present(it) && self.covers(*it, id));
-        Some(point.map_or(self.volumes[&id].created_ms, |it| self.point_time_ms(it)))
+        let earliest_ms = || {
+            (self.points(record).map(|it| self.point_time_ms(it)))
+                .chain(record.received.map(|it| it.at_ms))
+                .fold(self.volumes[&id].created_ms, u64::min)
+        };
+        Some(point.map_or_else(earliest_ms, |it| self.point_time_ms(it)))
     }
 
     /// The same, if all these volumes have the same one.

@@ -376,13 +376,23 @@ fn a_snapshot_of_a_copy_without_a_usable_point_is_not_dated_as_new() {
         }));
         let expected = match flaw {
             Flaw::Damaged(..) => point(3).at_ms,
-            _ => cluster.demo().created_ms,
+            _ => point(1).at_ms,
         };
         assert_eq!(
             cluster.catalog.snapshots[&cluster.id("own")].created_ms,
             expected
         );
     }
+}
+
+#[test]
+fn a_copy_without_points_is_not_dated_by_its_later_creation() {
+    let mut cluster = Cluster::receiver();
+    let late_ms = point(3).at_ms + 60_000;
+    let catalog = &mut cluster.catalog;
+    catalog.volumes.edit(DEMO, |it| it.created_ms = late_ms);
+    catalog.far.protections["p"].points.clear();
+    assert_eq!(catalog.old_data_time_ms(DEMO), Some(point(3).at_ms));
 }
 
 #[test]
