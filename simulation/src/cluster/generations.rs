@@ -163,7 +163,15 @@ impl Simulation {
         let command = match (safe, best) {
             (None, _) if self.schedule.now() < self.generations.patience_ends => None,
             (None, Some((_, _, node))) => plan(node, true),
-            (None, None) if far::unproven::check_deletion(facts, volume).is_err() => None,
+            (None, None) if far::unproven::check_deletion(facts, volume).is_err() => {
+                // As the refusal advises.
+                if !facts.whole_catalog.may_delete_copy(volume)
+                    && self.nobody_has_it(volume, record)
+                {
+                    self.finish_upgrade(0);
+                }
+                None
+            }
             (None, None) => self.nobody_has_it(volume, record).then(|| {
                 // Its clones are lost with it. A region may have some that were never opened, and so are not in doubt themselves.
                 let catalog = &facts.whole_catalog;

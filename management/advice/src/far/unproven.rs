@@ -25,13 +25,18 @@ pub(super) fn next_step(protection: &str, role: Role, copy: &str) -> String {
 /// Checks the deletion of a volume. The catalog admits that of any unproven copy, because it does not know what the replicas hold.
 ///
 /// # Errors
-/// It is an unproven copy, and a node at an active site has a replica that can be chosen, or may have one.
+/// It is an unproven copy, and a node at an active site has a replica that can be chosen, or may have one. Or the cluster is
+/// below level 4.
 pub fn check_deletion(facts: &Facts, id: VolumeId) -> Result<(), Rejection> {
     let catalog = &*facts.whole_catalog;
     if !catalog.is_unproven_copy(id) {
         return Ok(());
     }
     let (volume, copy) = (&catalog.volumes[&id], &catalog.volumes[&id].name);
+    let refuse = |why: String, next: String| {
+        let error = ApiError::new(format!("volume {copy} is a far copy, and can't be deleted"));
+        Err(Rejection::conflict(error.because(why).next(next)))
+    };
     for &node in &volume.replicas {
         if !catalog.in_active_domain(node) || catalog.is_declared_off(node) {
             continue;
@@ -58,8 +63,13 @@ pub fn check_deletion(facts: &Facts, id: VolumeId) -> Result<(), Rejection> {
         } else {
             continue;
         };
-        let error = ApiError::new(format!("volume {copy} is a far copy, and can't be deleted"));
-        return Err(Rejection::conflict(error.because(why).next(next)));
+        return refuse(why, next);
+    }
+    if !catalog.may_delete_copy(id) {
+        return refuse(
+            "the cluster is below level 4".to_owned(),
+            "install this version on all nodes, then run domain-ctl upgrade finish".to_owned(),
+        );
     }
     Ok(())
 }

@@ -74,13 +74,18 @@ impl Catalog {
     /// Whether the volume is an unproven far copy. It blocks its group's transfers until an operator chooses a replica or deletes it.
     #[must_use]
     pub fn is_unproven_copy(&self, id: VolumeId) -> bool {
-        self.level >= Level::FOURTH
-            && self.is_unproven(id)
+        self.is_unproven(id)
             && self.protection_of(id).is_some_and(|(_, record)| {
                 let role = record.standing.role;
                 (role.has_copies() || role == Role::Superseded)
                     && record.members[&id] == Membership::Current
             })
+    }
+
+    /// Below level 4, nodes of version 0.3 may apply the same command, and they refuse to delete any copy.
+    #[must_use]
+    pub fn may_delete_copy(&self, id: VolumeId) -> bool {
+        self.level >= Level::FOURTH && self.is_unproven_copy(id)
     }
 
     /// An unproven copy is being deleted. Its points must not pass as complete without it.

@@ -55,14 +55,14 @@ impl Catalog {
     /// A former or an unproven copy may be deleted, and so may a volume that is served here.
     pub(in crate::apply) fn check_not_a_copy(&self, id: VolumeId) -> Result<(), Refusal> {
         match self.protection_of(id).map(|(_, it)| it.members[&id]) {
-            Some(Membership::Current) if !self.is_unproven_copy(id) => self.check_not_standby(id),
+            Some(Membership::Current) if !self.may_delete_copy(id) => self.check_not_standby(id),
             Some(_) | None => Ok(()),
         }
     }
 
     /// The volume was deleted.
     pub(in crate::apply) fn leave_protection(&mut self, id: VolumeId) {
-        if self.is_unproven_copy(id) {
+        if self.may_delete_copy(id) {
             self.give_up_points(id);
         }
         if let Some(name) = self.protection_of(id).map(|it| it.0.to_owned()) {

@@ -58,3 +58,18 @@ fn the_advice_says_what_a_deletion_gives_up() {
     assert!(superseded.contains("may have writes that the peer lacks"));
     assert!(superseded.contains("then domain-ctl reverse protection shop"));
 }
+
+#[test]
+fn below_level_4_the_advice_leads_to_finishing_the_upgrade() {
+    let mut cluster = with_unproven_copy();
+    cluster.catalog.level = Level::THIRD;
+    let facts = cluster.facts();
+    let problems = view::protections(&facts).remove(0).problems;
+    assert!(
+        problems
+            .iter()
+            .any(|it| it.next.contains("delete volume db"))
+    );
+    let refusal = unproven::check_deletion(&facts, DB).unwrap_err();
+    assert!(refusal.error.next.contains("upgrade finish"));
+}
