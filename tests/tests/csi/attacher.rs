@@ -113,6 +113,8 @@ fn with_two_replicas_a_site_a_dead_nodes_volume_goes_to_its_neighbour() {
             .open(old.target.join("file"))
             .unwrap(),
     );
+    // On a busy machine, a replica may have been dropped as slow.
+    cluster.until_in_sync(SOON);
 
     // The node dies and gets the taint. Nobody deactivates its site: the neighbour takes over.
     cluster.kill(Node::A1);
@@ -140,6 +142,7 @@ fn a_dead_sites_volume_goes_from_its_diskless_node_to_one_at_the_other_site() {
     old.create(&at_a, 64 << 20);
     old.up(&at_a);
     let writing = write_on(write(&old, "from a"));
+    cluster.until_in_sync(SOON);
 
     cluster.kill(Node::A1);
     cluster.kill_worker(0);
@@ -168,6 +171,7 @@ fn an_api_server_in_the_other_site_gets_the_volume_when_the_living_node_can_serv
     old.create(&at_a, 64 << 20);
     old.up(&at_a);
     let writing = write_on(write(&old, "from a"));
+    cluster.until_in_sync(SOON);
 
     let set = |condition| {
         for other in [Node::B1, Node::W1] {
