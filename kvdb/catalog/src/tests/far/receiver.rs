@@ -415,7 +415,7 @@ fn only_an_unproven_copy_can_be_deleted_and_it_is_fetched_again() {
         .volumes
         .edit(DEMO, |it| (it.primary, it.is_set_void) = (None, true));
     cluster.catalog.level = Level::THIRD;
-    cluster.refused(delete());
+    assert!(!cluster.catalog.may_delete_copy(DEMO));
     cluster.catalog.level = Level::FOURTH;
     cluster.done(delete());
     assert_eq!(cluster.announced(), None);
