@@ -30,6 +30,8 @@ pub struct ProtectionDetails {
     pub source_settings: BTreeMap<VolumeId, CopySettings>,
     /// The turn of the last failover that may write zeroes for bad blocks.
     pub damage_accepted_in: Option<u64>,
+    /// When the earliest point that arrived was cut, by this cluster's clock. It stays when that point is deleted.
+    pub earliest_cut_ms: Option<u64>,
 }
 
 /// The options that either end can set.

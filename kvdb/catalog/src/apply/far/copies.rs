@@ -55,6 +55,7 @@ impl Catalog {
         }
         self.snapshots
             .edit(snapshot, |it| it.original_ms = arrival.original_ms);
+        self.note_earliest_cut(name, arrival.cut_ms);
         for (&id, part) in &intake.volumes {
             let Some((identity, settings)) = arrival.volumes.remove(&part.name_in_source) else {
                 continue;

@@ -63,17 +63,24 @@ impl Catalog {
 
     /// Before the rise to level 4: gives the points' snapshots the time of their data.
     pub(in crate::apply) fn date_points(&mut self) {
-        for point in self
-            .far
-            .protections
-            .clone()
-            .values()
-            .flat_map(|it| &it.points)
-        {
-            let cut_ms = self.point_time_ms(*point);
-            self.snapshots
-                .edit(point.snapshot, |it| it.created_ms = cut_ms);
+        for (name, record) in &self.far.protections.clone() {
+            for point in &record.points {
+                let cut_ms = self.point_time_ms(*point);
+                self.snapshots
+                    .edit(point.snapshot, |it| it.created_ms = cut_ms);
+                if point.received_ms.is_some() {
+                    self.note_earliest_cut(name, cut_ms);
+                }
+            }
         }
+    }
+
+    /// A point that was cut at this time has arrived.
+    pub(super) fn note_earliest_cut(&mut self, name: &str, cut_ms: u64) {
+        self.edit_protection(name, |it| {
+            let earliest_ms = it.details.earliest_cut_ms.get_or_insert(cut_ms);
+            *earliest_ms = cut_ms.min(*earliest_ms);
+        });
     }
 
     /// Whether the snapshot is a point that only its protection may delete. Earlier levels don't ask.

@@ -44,6 +44,7 @@ impl Catalog {
         let earliest_ms = || {
             (self.points(record).map(|it| self.point_time_ms(it)))
                 .chain(record.received.map(|it| it.at_ms))
+                .chain(record.details.earliest_cut_ms)
                 .fold(self.volumes[&id].created_ms, u64::min)
         };
         Some(point.map_or_else(earliest_ms, |it| self.point_time_ms(it)))

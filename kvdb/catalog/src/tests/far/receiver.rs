@@ -391,8 +391,11 @@ fn a_copy_without_points_is_not_dated_by_its_later_creation() {
     let late_ms = point(3).at_ms + 60_000;
     let catalog = &mut cluster.catalog;
     catalog.volumes.edit(DEMO, |it| it.created_ms = late_ms);
-    catalog.far.protections["p"].points.clear();
-    assert_eq!(catalog.old_data_time_ms(DEMO), Some(point(3).at_ms));
+    let record = &mut catalog.far.protections["p"];
+    record.points.clear();
+    // The source's clock is ahead.
+    record.received.as_mut().unwrap().at_ms = late_ms;
+    assert_eq!(catalog.old_data_time_ms(DEMO), Some(point(1).at_ms));
 }
 
 #[test]
