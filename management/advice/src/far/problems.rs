@@ -110,7 +110,12 @@ pub(super) fn find(
         let copy = &catalog.volumes[&id].name;
         warn(
             format!("its copy {copy} has no chosen replica, so no point can arrive"),
-            unproven::next_step(name, record.standing.role, copy),
+            unproven::next_step(
+                name,
+                record.standing.role,
+                copy,
+                catalog.may_delete_copy(id),
+            ),
         );
     }
     if let Some(why) = catalog.describe_newest_flaw(record) {

@@ -9,7 +9,12 @@ use isthmus_catalog::Role;
 use isthmus_engine::VolumeId;
 
 /// What to do about the unproven `copy` of a protection.
-pub(super) fn next_step(protection: &str, role: Role, copy: &str) -> String {
+pub(super) fn next_step(protection: &str, role: Role, copy: &str, may_delete: bool) -> String {
+    let first = if may_delete {
+        ""
+    } else {
+        "domain-ctl upgrade finish and then "
+    };
     let (at_stake, then) = match role {
         Role::Superseded => (
             "writes that the peer lacks",
@@ -18,7 +23,7 @@ pub(super) fn next_step(protection: &str, role: Role, copy: &str) -> String {
         _ => ("its points", String::new()),
     };
     format!(
-        "choose one with domain-ctl recover volume {copy}; an absent node or an inactive site may have {at_stake}. If no replica is left and the peer has the volume, run domain-ctl delete volume {copy} here{then}; the next transfer copies it again"
+        "choose one with domain-ctl recover volume {copy}; an absent node or an inactive site may have {at_stake}. If no replica is left and the peer has the volume, run {first}domain-ctl delete volume {copy} here{then}; the next transfer copies it again"
     )
 }
 

@@ -65,11 +65,10 @@ fn below_level_4_the_advice_leads_to_finishing_the_upgrade() {
     cluster.catalog.level = Level::THIRD;
     let facts = cluster.facts();
     let problems = view::protections(&facts).remove(0).problems;
-    assert!(
-        problems
-            .iter()
-            .any(|it| it.next.contains("delete volume db"))
-    );
+    assert!(problems.iter().any(|it| {
+        it.next
+            .contains("upgrade finish and then domain-ctl delete volume db")
+    }));
     let refusal = unproven::check_deletion(&facts, DB).unwrap_err();
     assert!(refusal.error.next.contains("upgrade finish"));
 }
