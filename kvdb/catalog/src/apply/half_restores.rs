@@ -70,6 +70,21 @@ impl Catalog {
         }
     }
 
+    /// Whether the set may hold something else than the running restore's snapshot `before` and that restore's writes.
+    #[must_use]
+    pub fn may_differ_from_before(&self, id: VolumeId) -> bool {
+        let Some((volume, restore)) = self.volumes.get(&id).and_then(|it| Some((it, it.restore?)))
+        else {
+            return false;
+        };
+        let is_doubted = (volume.marks_of_set())
+            .any(|it| it.may_be_newer && it.restore.before == restore.before);
+        // Below level 4, a rollback of a replica's disk leaves its mark as it was.
+        let may_have_chosen_rollback = volume.loss.is_some()
+            && (volume.replicas.iter()).any(|it| self.rollback_of(*it).is_some());
+        is_doubted || (may_have_chosen_rollback && self.may_be_set_back(id, restore.before))
+    }
+
     /// Finishes the restore, or undoes it if its snapshot was deleted. Without either snapshot the volume stays closed.
     fn resume_restore(&mut self, id: VolumeId, restore: Restore, at_ms: u64) {
         let kept = |snapshot: SnapshotId| self.image(snapshot, id).is_ok().then_some(snapshot);

@@ -3,6 +3,7 @@
 use super::Outcome;
 use crate::answer::{Answer, Refusal};
 use crate::command::Start;
+use crate::level::Level;
 use crate::record::{Catalog, Renewal, Rollback, starts_counted};
 use isthmus_engine::{Incarnation, NodeId, ReplicaId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -122,6 +123,9 @@ impl Catalog {
         (volume.complete).retain(|old| old.node != replica.node || members.contains(old));
         // It holds the volume as it once was: an operator may still choose that.
         volume.complete.insert(replica);
+        if self.level >= Level::FOURTH {
+            volume.doubt_half_restore(replica.node);
+        }
         if let Some(mark) = &mut volume.mark {
             mark.unbroken_since = volume.epoch;
             mark.restored_with_all = match left_with_all {

@@ -5,7 +5,7 @@ use crate::answer::{Answer, Refusal};
 use crate::command::Sighting;
 use crate::level::Level;
 use crate::record::{Catalog, Committed, Holding, Loss, LossCause, Mark, VolumeRecord};
-use isthmus_engine::{Epoch, ReplicaId, VolumeId};
+use isthmus_engine::{Epoch, ReplicaId, SnapshotId, VolumeId};
 use std::collections::BTreeSet;
 
 impl VolumeRecord {
@@ -43,6 +43,15 @@ impl Catalog {
             Some(mark) => counts && committed.last.seq > mark.committed.last.seq,
             None => volume.opened && volume.primary == Some(replica),
         }
+    }
+
+    /// Whether the volume may have gone back in time since this snapshot of it was cut.
+    pub(super) fn may_be_set_back(&self, id: VolumeId, snapshot: SnapshotId) -> bool {
+        let cut = (self.snapshots.get(&snapshot)).and_then(|it| it.members.get(&id)?.cut);
+        cut.is_some_and(|cut| {
+            self.mark(id)
+                .is_none_or(|it| it.unbroken_since > cut.position.epoch)
+        })
     }
 
     /// Refuses a primary that went back: it would throw out those that hold what it lacks.

@@ -55,6 +55,6 @@ pub enum RestoreCourse {
 pub struct HalfRestore {
     /// Which restore.
     pub restore: Restore,
-    /// Whether the replica may hold later writes of clients instead. Then only an operator may have it overwritten.
+    /// Whether the replica may hold later writes of clients instead, or earlier content. Then only an operator may have it overwritten.
     pub may_be_newer: bool,
 }

@@ -33,7 +33,7 @@ fn renewed(node: u32) -> ReplicaId {
     }
 }
 
-fn returns(node: u32, with_all: bool) -> Command {
+pub(super) fn returns(node: u32, with_all: bool) -> Command {
     let (mut start, former) = (start(node, life(3, 3), &[]), replica(node).incarnation);
     start.replica = renewed(node);
     start.renewal = Some(Renewal {

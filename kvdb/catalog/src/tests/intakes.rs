@@ -5,8 +5,8 @@ use super::jobs::{FIRST, cancel};
 use super::snapshots::{Word, take, word};
 use super::*;
 use crate::{
-    Destination, IntakePlan, IntakeSource, IntakeStep, JobCommand, JobOutcome, JobStage, NewVolume,
-    PlannedVolume, Provenance, SnapshotCommand,
+    Destination, IntakePlan, IntakeSource, IntakeStep, JobCommand, JobOutcome, JobStage, Level,
+    NewVolume, PlannedVolume, Provenance, SnapshotCommand,
 };
 
 const NEW: VolumeId = VolumeId(2);
@@ -308,6 +308,33 @@ fn an_accepted_loss_voids_the_offset_and_the_worker() {
                 (0, false)
             );
             assert!(cluster.admits(cluster.intake_fence()));
+        }
+    }
+}
+
+#[test]
+fn a_rolled_back_survivor_is_no_base_for_the_worker() {
+    for level in [Level::THIRD, Level::FOURTH] {
+        for is_rolled_back in [false, true] {
+            let mut cluster = Cluster::receiving_data(backup());
+            cluster.catalog.level = level;
+            cluster.done(cluster.shrink(1, &[2]));
+            if is_rolled_back {
+                cluster.done(super::evidence::returns(2, false));
+            }
+            assert!(!cluster.catalog.may_differ_from_before(DEMO));
+            cluster.done(Command::Domain(DomainCommand::Deactivate {
+                domain: cluster.catalog.domain_of(NodeId(1)).unwrap(),
+                answering: nodes(&[2, 3]),
+                accepted_loss: Some([(DEMO, NodeId(2))].into()),
+                name: None,
+            }));
+            assert_eq!(cluster.catalog.may_differ_from_before(DEMO), is_rolled_back);
+            if level == Level::FOURTH {
+                // The node may be replaced before a worker runs.
+                cluster.catalog.nodes.get_mut(&NodeId(2)).unwrap().rollback = None;
+                assert_eq!(cluster.catalog.may_differ_from_before(DEMO), is_rolled_back);
+            }
         }
     }
 }

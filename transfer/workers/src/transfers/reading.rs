@@ -70,9 +70,7 @@ impl ImageReader {
             .and_then(|it| Some((it, it.restore?.before)));
         let (volume, before) = found
             .ok_or_else(|| VolumeError::Failed("a volume was deleted meanwhile".to_owned()))?;
-        let is_in_doubt = volume
-            .marks_of_set()
-            .any(|it| it.may_be_newer && it.restore.before == before);
+        let is_in_doubt = catalog.may_differ_from_before(id);
         if is_in_doubt && !part.is_new && !Mutation::AssumeTransferBase.is_on() {
             return Err(VolumeError::Failed(format!(
                 "volume {} may have gone back to a copy from before this job",

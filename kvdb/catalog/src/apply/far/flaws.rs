@@ -107,16 +107,9 @@ impl Catalog {
             .points(record)
             .next_back()
             .filter(|it| it.received_ms.is_some() && record.standing.role.has_copies())?;
-        let members = &self.snapshots.get(&newest.snapshot)?.members;
         self.volumes_of_point(record, newest)
             .into_iter()
-            .find(|id| {
-                let cut = members.get(id).and_then(|it| it.cut);
-                cut.is_some_and(|cut| {
-                    self.mark(*id)
-                        .is_none_or(|it| it.unbroken_since > cut.position.epoch)
-                })
-            })
+            .find(|id| self.may_be_set_back(*id, newest.snapshot))
     }
 
     /// The level has just risen to 4.
