@@ -178,7 +178,9 @@ impl Catalog {
                 on_peer_loss,
                 durability,
                 preferred_domain,
-            } => self.change_policy(*volume, *on_peer_loss, *durability, *preferred_domain),
+            } => self.change_settings(*volume, |it| {
+                it.change_policy(*volume, *on_peer_loss, *durability, *preferred_domain)
+            }),
             VolumeCommand::Publish {
                 volume,
                 node,
@@ -260,8 +262,12 @@ impl Catalog {
                 iops,
                 bytes_per_second,
                 burst_seconds,
-            } => self.limit_volume(*volume, *iops, *bytes_per_second, *burst_seconds),
-            VolumeCommand::Label { volume, changes } => self.label_volume(*volume, changes),
+            } => self.change_settings(*volume, |it| {
+                it.limit_volume(*volume, *iops, *bytes_per_second, *burst_seconds)
+            }),
+            VolumeCommand::Label { volume, changes } => {
+                self.change_settings(*volume, |it| it.label_volume(*volume, changes))
+            }
         }
     }
 

@@ -46,7 +46,7 @@ pub struct ProtectionRecord {
     pub cutting: Option<(PointId, String)>,
     /// The number of the last point that either end is known to have begun.
     pub last_number: u64,
-    /// A point with at least this number is due at once.
+    /// A point with at least this number is due at once. A relocation waits until the peer has it.
     pub wanted_number: u64,
     /// The point that the peer has asked for last, and its base.
     pub read: Vec<PointId>,

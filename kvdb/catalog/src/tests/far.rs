@@ -1,6 +1,7 @@
 //! Pairing, and the limits that hold against a peer that has gone bad. `simulation/tests/simulation/far` has two honest clusters under faults.
 
 mod receiver;
+mod source;
 
 use super::snapshots::{Word, word};
 use super::*;

@@ -40,7 +40,7 @@ impl Watch {
                 continue;
             };
             let mut is_stuck = false;
-            if is_failing(view.catalog, record, theirs, last) {
+            if is_failing(view.catalog, record, theirs, last.max(record.wanted_number)) {
                 let since = earlier.failing.get(&turn).copied().unwrap_or(view.now);
                 self.failing.insert(turn, since);
                 // The running attempt may succeed.

@@ -14,6 +14,7 @@ mod failover;
 mod jobs;
 mod level;
 mod places;
+mod relocations;
 mod returns;
 mod rotation;
 mod schedules;

@@ -4,7 +4,7 @@
 
 use super::{Commit, Rule, Sight};
 use crate::regions::world::{ENDS, PROTECTION, World};
-use isthmus_catalog::{Catalog, Membership, ProtectionRecord, Role};
+use isthmus_catalog::{Catalog, Level, Membership, OnPeerLoss, ProtectionRecord, Role};
 use isthmus_engine::VolumeId;
 use std::collections::BTreeMap;
 
@@ -76,7 +76,10 @@ impl World {
                 .carry_over((1 - end, original), (end, copy), promise);
             let [found, wanted] =
                 [&after.volumes[&copy], &other.volumes[&original]].map(|it| it.policy.on_peer_loss);
-            if found != wanted && !self.began_as_released(end) {
+            if found != wanted
+                && !self.began_as_released(end)
+                && self.policy_before_old_relocation(1 - end, original) != Some(found)
+            {
                 let what = format!(
                     "{}: {name} has the policy {found:?} instead of {wanted:?}",
                     ENDS[end]
@@ -84,6 +87,18 @@ impl World {
                 self.violate(Rule::RelocationPolicy, what);
             }
         }
+    }
+
+    /// The volume's policy when its source began to relocate, if that was below level 4. There, a later change makes no point due.
+    fn policy_before_old_relocation(&self, source: usize, id: VolumeId) -> Option<OnPeerLoss> {
+        let is_source = |it: &Catalog| {
+            it.protection(PROTECTION)
+                .is_ok_and(|it| it.standing.role == Role::Source)
+        };
+        let commits = self.ends[source].cluster.commits();
+        let before = commits.iter().rfind(|it| is_source(it))?;
+        let volume = before.volumes.get(&id)?;
+        (before.level < Level::FOURTH).then_some(volume.policy.on_peer_loss)
     }
 }
 

@@ -2,7 +2,9 @@
 
 use super::{Operator, VOLUMES};
 use crate::regions::plan::Step;
-use isthmus_catalog::{Answer, Command, Durability, OnPeerLoss, VolumeCommand, VolumePolicy};
+use isthmus_catalog::{
+    Answer, Catalog, Command, Durability, OnPeerLoss, Role, VolumeCommand, VolumePolicy,
+};
 use isthmus_engine::{BLOCK_BYTES, VolumeId};
 
 /// Selects the volumes that have the label.
@@ -62,7 +64,7 @@ impl Operator {
             },
             Step::LabelVolume { is_selected } => label(volume, is_selected),
             // A standby copy's policy is not the source's.
-            Step::ChangePolicy if record.is_standby => return None,
+            Step::ChangePolicy if record.is_standby && !relocates(&catalog, volume) => return None,
             Step::ChangePolicy => VolumeCommand::ChangePolicy {
                 volume,
                 on_peer_loss: Some(OnPeerLoss::Suspend),
@@ -81,6 +83,12 @@ impl Operator {
             .filter_map(|it| Some(catalog.volumes.named(it)?.0));
         self.world.pick(Vec::from_iter(volumes)).await
     }
+}
+
+/// Whether the volume's protection is sending its last points.
+fn relocates(catalog: &Catalog, volume: VolumeId) -> bool {
+    let role = catalog.protection_of(volume).map(|it| it.1.standing.role);
+    matches!(role, Some(Role::Relocating { .. }))
 }
 
 fn label(volume: VolumeId, is_selected: bool) -> VolumeCommand {

@@ -3,8 +3,10 @@
 use crate::answer::Refusal;
 use crate::apply::Outcome;
 use crate::command::Cause;
+use crate::level::Level;
 use crate::record::{
-    Arrival, Catalog, CopySettings, Intake, IntakePlan, VolumeIdentity, VolumeRecord,
+    Arrival, Catalog, CopySettings, Intake, IntakePlan, Membership, Role, VolumeIdentity,
+    VolumeRecord,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -69,6 +71,33 @@ impl Catalog {
             self.follow_settings(id, earlier, settings);
         }
         self.give_names_back(name);
+    }
+
+    /// Runs a change of the volume's labels, policy or I/O limits. During a relocation, it needs another point to reach the peer.
+    pub(in crate::apply) fn change_settings(
+        &mut self,
+        id: VolumeId,
+        change: impl FnOnce(&mut Catalog) -> Result<Outcome, Refusal>,
+    ) -> Result<Outcome, Refusal> {
+        let protection = self.protection_of(id).filter(|(_, it)| {
+            self.level >= Level::FOURTH && it.members[&id] == Membership::Current
+        });
+        match protection.map(|(name, it)| (name.to_owned(), it.standing.role)) {
+            Some((name, Role::HandedOver { .. })) => Err(Refusal::Conflict(format!(
+                "volume {} has been handed over to the peer, which would not get this change: make it there; see domain-ctl describe protection {name}",
+                self.volume(id)?.name
+            ))),
+            Some((name, Role::Relocating { .. })) => {
+                let outcome = change(self)?;
+                if !matches!(outcome, Outcome::Unchanged(_)) {
+                    self.edit_protection(&name, |it| {
+                        it.wanted_number = it.last_number.saturating_add(1)
+                    });
+                }
+                Ok(outcome)
+            }
+            Some(_) | None => change(self),
+        }
     }
 
     /// This end becomes the receiver. The source's settings replace the present ones, but not those that are changed here from now on.

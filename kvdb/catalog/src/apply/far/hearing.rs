@@ -232,8 +232,10 @@ impl Catalog {
             .filter(|it| is_idle && it.received_ms.is_some() && record.flaw(*it).is_none())
             .filter(|it| !self.may_lag_behind(&record, *it));
         let may_hand_over = !theirs.is_doubted && (!record.is_demoted || theirs.request.is_some());
-        let there =
-            (theirs.newest).filter(|it| may_hand_over && self.point(&record, *it).is_some());
+        let there = (theirs.newest)
+            .filter(|it| may_hand_over && self.point(&record, *it).is_some())
+            // A change of settings during the relocation has made another point due.
+            .filter(|it| it.number >= record.wanted_number);
         let mut standing = record.standing.after_hearing(
             &theirs.standing,
             [here.map(|it| it.id.number), there.map(|it| it.number)],

@@ -399,6 +399,16 @@ fn a_copy_without_points_is_not_dated_by_its_later_creation() {
 }
 
 #[test]
+fn points_of_the_third_level_date_a_copy_that_loses_them_after_the_rise() {
+    let mut cluster = Cluster::paired(PeerChange::default());
+    (1..=3).for_each(|it| cluster.receive_point(it, 3));
+    let (to, mut reports) = (Level::FOURTH, levels::reports());
+    reports.values_mut().for_each(|it| it.terms.newest = to);
+    cluster.done(Command::Cluster(ClusterCommand::RaiseLevel { to, reports }));
+    assert_eq!(cluster.p().details.earliest_cut_ms, Some(point(1).at_ms));
+}
+
+#[test]
 fn only_an_unproven_copy_can_be_deleted_and_it_is_fetched_again() {
     let mut cluster = Cluster::receiver();
     let delete = || {
