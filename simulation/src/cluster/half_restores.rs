@@ -6,9 +6,12 @@ use isthmus_engine::{Position, Seq, VolumeId};
 use std::sync::Arc;
 
 impl Simulation {
-    /// kvdb has committed something. A disk that goes back to the middle of a restore is beyond what the catalog can know.
+    /// kvdb has committed something. Below level 4, the catalog does not mark a disk that goes back to the middle of a restore.
     pub(super) fn follow_half_restores(&mut self, before: &Catalog, after: &Catalog) {
-        if after.level < Level::THIRD || self.scenario.has_rollbacks() {
+        let began_below_fourth = (self.kvdb.versions().iter())
+            .find(|it| it.cluster_id != 0)
+            .is_some_and(|it| it.level < Level::FOURTH);
+        if after.level < Level::THIRD || (self.scenario.has_rollbacks() && began_below_fourth) {
             return;
         }
         for (&id, volume) in &after.volumes {

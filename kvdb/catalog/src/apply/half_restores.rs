@@ -214,7 +214,7 @@ impl VolumeRecord {
         }
     }
 
-    /// The replica goes back to its last checkpoint, which may lie within the volume's last restore.
+    /// The replica goes back to its last checkpoint or to an image of its disk, which may lie within the volume's last restore.
     pub(super) fn doubt_last_restore(&mut self, node: NodeId) {
         if let Some(restore) = self.last_restore.as_ref().map(|it| it.restore) {
             let may_be_newer = true;

@@ -125,6 +125,7 @@ impl Catalog {
         volume.complete.insert(replica);
         if self.level >= Level::FOURTH {
             volume.doubt_half_restore(replica.node);
+            volume.doubt_last_restore(replica.node);
         }
         if let Some(mark) = &mut volume.mark {
             mark.unbroken_since = volume.epoch;

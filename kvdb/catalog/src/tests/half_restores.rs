@@ -199,3 +199,27 @@ fn when_one_volume_of_a_group_fails_all_go_back() {
         "failed: it was undone, because of volume demo: a bad block"
     );
 }
+
+#[test]
+fn a_disk_that_is_reverted_after_a_restore_may_hold_half_of_it() {
+    for level in [crate::Level::THIRD, crate::Level::FOURTH] {
+        let mut cluster = Cluster::writing();
+        cluster.catalog.level = level;
+        cluster.say(Word::Restored, "old", DEMO);
+        cluster.done(cluster.shrink(1, &[2]));
+        cluster.done(super::evidence::returns(2, false));
+        assert!(!cluster.demo().is_closed_by_restore());
+        cluster.done(Command::Domain(DomainCommand::Deactivate {
+            domain: cluster.catalog.domain_of(NodeId(1)).unwrap(),
+            answering: nodes(&[2, 3]),
+            accepted_loss: Some([(DEMO, NodeId(2))].into()),
+            name: None,
+        }));
+        assert_eq!(
+            cluster.demo().is_half_restored(),
+            level == crate::Level::FOURTH
+        );
+        cluster.done(ACCEPT);
+        assert!(!cluster.demo().is_closed_by_restore());
+    }
+}
