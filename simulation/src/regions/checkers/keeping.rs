@@ -14,8 +14,8 @@ pub struct Keeping {
     last_transferred: Option<PointId>,
     /// The points that either end has lost, with the first such end, and whether its keep rules were the cause.
     gone: BTreeMap<PointId, (usize, bool)>,
-    /// The points that have had a flaw. A transfer ignores them, and they may become usable again while it runs.
-    flawed: BTreeSet<PointId>,
+    /// The points that have had a flaw, and at which end. A transfer ignores them, and they may become usable again while it runs.
+    flawed: BTreeMap<PointId, usize>,
     /// Each arrival with its time. A cluster that was rolled back replays some from its log, which are no transfers.
     arrivals: BTreeSet<(PointId, Option<u64>)>,
 }
@@ -24,8 +24,12 @@ impl World {
     pub(super) fn check_keeping(&mut self, commit: Commit<'_>) {
         let Some([before, after]) = commit.protections().filter(|_| !commit.is_forced()) else {
             let arrivals = std::mem::take(&mut self.checkers.keeping.arrivals);
+            let mut flawed = std::mem::take(&mut self.checkers.keeping.flawed);
+            // The receiver's transfer goes on if the source deletes its protection.
+            flawed.retain(|_, end| *end != commit.end);
             self.checkers.keeping = Keeping {
                 arrivals,
+                flawed,
                 ..Keeping::default()
             };
             return;
@@ -37,7 +41,10 @@ impl World {
         let flawed = old
             .iter()
             .filter(|it| before.flaw(**it).is_some_and(|it| it != Flaw::Unchecked));
-        self.checkers.keeping.flawed.extend(flawed.map(|it| it.id));
+        self.checkers
+            .keeping
+            .flawed
+            .extend(flawed.map(|it| (it.id, commit.end)));
         if let Some(arrived) = new
             .iter()
             .find(|it| it.received_ms.is_some() && !old.contains(it))
@@ -55,7 +62,7 @@ impl World {
             if let Some(newest) = commit
                 .before
                 .usable_points(before)
-                .rfind(|it| !self.checkers.keeping.flawed.contains(&it.id))
+                .rfind(|it| !self.checkers.keeping.flawed.contains_key(&it.id))
                 .filter(|it| it.id.number >= arrived.id.number)
                 // After a loss, a hand-over fetches its point again.
                 .filter(|it| it.id != arrived.id || before.received.is_some())
