@@ -11,7 +11,9 @@ impl Simulation {
         let began_below_fourth = (self.kvdb.versions().iter())
             .find(|it| it.cluster_id != 0)
             .is_some_and(|it| it.level < Level::FOURTH);
-        if after.level < Level::THIRD || (self.scenario.has_rollbacks() && began_below_fourth) {
+        // If all nodes go back, new records take the log positions of restores that never happened for them.
+        let is_blind = began_below_fourth || self.scenario.all_go_back();
+        if after.level < Level::THIRD || (self.scenario.has_rollbacks() && is_blind) {
             return;
         }
         for (&id, volume) in &after.volumes {
