@@ -48,7 +48,7 @@ pub struct ProtectionRecord {
     pub last_number: u64,
     /// A point with at least this number is due at once. A relocation waits until the peer has it.
     pub wanted_number: u64,
-    /// The point that the peer has asked for last, and its base.
+    /// The point that the peer has asked for last, and its base. Those of a late request for an earlier point follow them.
     pub read: Vec<PointId>,
     /// The point that is being verified, and until when it is kept for that.
     pub verified: Option<(PointId, u64)>,

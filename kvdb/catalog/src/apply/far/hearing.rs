@@ -9,6 +9,7 @@ use crate::record::{
     Announcement, Catalog, Direction, Far, Lineage, PeerDetails, PeerRecord, ProtectionOptions,
     ProtectionRecord, ProtectionState, Relation, Role, Standing,
 };
+use isthmus_mutation::Mutation;
 
 /// A higher number of a point would leave too few for later ones.
 const NUMBER_MAX: u64 = 1 << 52;
@@ -235,7 +236,7 @@ impl Catalog {
         let there = (theirs.newest)
             .filter(|it| may_hand_over && self.point(&record, *it).is_some())
             // A change of settings during the relocation has made another point due.
-            .filter(|it| it.number >= record.wanted_number);
+            .filter(|it| it.number >= record.wanted_number || Mutation::HandOverEarly.is_on());
         let mut standing = record.standing.after_hearing(
             &theirs.standing,
             [here.map(|it| it.id.number), there.map(|it| it.number)],

@@ -213,8 +213,16 @@ impl Catalog {
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
         self.existing_point(name, point)?;
+        let record = self.protection(name)?;
+        // A request can come late, or from a node that is behind. The transfer of a later point must not lose that point or its base.
+        let is_overtaken = self.level >= Level::FOURTH
+            && record
+                .read
+                .first()
+                .is_some_and(|it| it.number > point.number && self.point(record, *it).is_some());
         self.edit_protection(name, |it| {
-            it.read = [point].into_iter().chain(base).collect()
+            it.read.truncate(if is_overtaken { 2 } else { 0 });
+            it.read.extend([point].into_iter().chain(base));
         });
         self.prune_points(name, at_ms);
         Ok(Outcome::done(true))

@@ -1,4 +1,4 @@
-//! A source whose volume's settings change while it relocates.
+//! A source: the points that it keeps for its peer, and changes of settings while it relocates.
 
 use super::*;
 use crate::{OnPeerLoss, RelocationRequest};
@@ -27,8 +27,8 @@ fn changes() -> [Command; 3] {
 }
 
 impl Cluster {
-    /// It has cut the last point, which the peer has not reported yet.
-    fn relocating(level: Level) -> Cluster {
+    /// It has cut no point yet, and keeps one.
+    fn source(level: Level) -> Cluster {
         let mut cluster = Cluster::paired(PeerChange::default());
         cluster.catalog.level = level;
         cluster.done(create("demo"));
@@ -38,6 +38,12 @@ impl Cluster {
             plan: plan(1),
             volumes: [DEMO].into(),
         }));
+        cluster
+    }
+
+    /// It has cut the last point, which the peer has not reported yet.
+    fn relocating(level: Level) -> Cluster {
+        let mut cluster = Cluster::source(level);
         cluster.cut_point();
         cluster.deliver();
         let request = RelocationRequest {
@@ -99,4 +105,29 @@ fn the_third_level_decides_as_version_0_3() {
     cluster.done(policy);
     assert!(cluster.deliver());
     cluster.done(limits);
+}
+
+#[test]
+fn a_late_request_for_an_earlier_point_does_not_release_the_one_in_transfer() {
+    let mut cluster = Cluster::source(Level::FOURTH);
+    (1..=5).for_each(|_| cluster.cut_point());
+    let points = cluster.catalog.far.protections["p"].points.clone();
+    let read = |number: usize| {
+        protection(ProtectionCommand::Read {
+            point: points[number - 1].id,
+            base: Some(points[number - 2].id),
+        })
+    };
+    let prune = || {
+        protection(ProtectionCommand::Prune(
+            points.iter().map(|it| it.snapshot).collect(),
+        ))
+    };
+    cluster.done(read(4));
+    cluster.done(read(2));
+    cluster.done(prune());
+    assert_eq!(cluster.point_numbers(), [1, 2, 3, 4, 5]);
+    cluster.done(read(5));
+    cluster.done(prune());
+    assert_eq!(cluster.point_numbers(), [4, 5]);
 }
