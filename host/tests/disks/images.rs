@@ -2,9 +2,10 @@
 
 use super::world::{BLOCKS_A_MIB, MIB, World};
 use bytes::Bytes;
-use isthmus_catalog::SnapshotState;
-use isthmus_engine::BLOCK_BYTES;
+use isthmus_catalog::{Answer, Command, SnapshotState, VolumeCommand};
+use isthmus_engine::{BLOCK_BYTES, VolumeId};
 use isthmus_host::{ClientError, ClientRequest, FaultKind};
+use isthmus_simulated_disk::{Ailment, Course, Operation, Temper};
 use std::time::Duration;
 
 /// The blocks that these tests use.
@@ -177,6 +178,68 @@ fn a_clone_shows_its_origin_under_its_own_changes_and_is_no_copy_where_that_is_m
     world.attach(1, second);
     assert!(world.read(1, second, 0, BLOCKS).unwrap() == content);
     assert_eq!(world.status(1, second).moved_bytes, 0);
+}
+
+#[test]
+fn a_clone_whose_origin_fails_under_its_reads_sends_clients_away_and_has_no_bad_blocks() {
+    for seed in 0..8 {
+        let mut world = world(seed, &[8]);
+        cut(&mut world, "origin");
+        let clone = world.clone_of(1, "origin");
+        world.attach(0, clone);
+        world.write(0, 1, 0, 1, 2).unwrap();
+        world.checkpoint(0);
+        (world.disk(0)).fail_next(Operation::Write, "volumes/1/data", u32::MAX);
+        let (offset, length) = (0, BLOCK_BYTES);
+        let data = Bytes::from(vec![3; BLOCK_BYTES as usize]);
+        world.submit(0, 1, ClientRequest::Write { offset, data });
+        let mut reads = Vec::new();
+        world.run_until("the clone gives up", |world| {
+            reads.push(world.submit(0, clone, ClientRequest::Read { offset, length }));
+            world.status(0, clone).fault.is_some()
+        });
+        for read in reads {
+            match world.finish(read) {
+                Ok(data) => assert!(data.iter().all(|byte| *byte == 1)),
+                Err(error) => assert!(!matches!(error, ClientError::Unreadable(_)), "{error}"),
+            }
+        }
+        world.run_for(Duration::from_secs(1));
+        assert!(!world.has_event(0, "bad blocks"));
+    }
+}
+
+#[test]
+fn a_read_of_a_clone_that_is_deleted_with_its_origin_fails_without_blaming_the_disk() {
+    let mut world = world(5, &[8]);
+    cut(&mut world, "origin");
+    let clone = world.clone_of(1, "origin");
+    world.delete_snapshot("origin");
+    world.attach(0, clone);
+    let now = world.now().0;
+    let reads_hang = Ailment::Hangs { only_reads: true };
+    (world.disk(0)).sicken(Temper::new(
+        reads_hang,
+        Course::Steady,
+        0,
+        now..now * 100,
+        0,
+    ));
+    let (offset, length) = (0, BLOCK_BYTES);
+    let read = world.submit(0, clone, ClientRequest::Read { offset, length });
+    world.run_for(Duration::from_millis(100));
+    (world.deaf, world.link_is_down) = (Some(0), true);
+    world.give_up(0);
+    for volume in [clone, 1].map(VolumeId) {
+        world.run_until("it is idle", |world| world.primary(volume.0).is_none());
+        let delete = Command::Volume(VolumeCommand::Delete { volume, idle: None });
+        assert_eq!(world.apply(delete), Answer::Done);
+    }
+    assert!(!world.is_answered(read));
+    world.hear();
+    let error = world.finish(read).unwrap_err();
+    assert!(!matches!(error, ClientError::Unreadable(_)), "{error}");
+    assert!(!world.has_event(0, "bad blocks"));
 }
 
 #[test]

@@ -240,6 +240,10 @@ impl<R> Replica<R> {
     /// Blocks (ascending) were found bad: they are counted, and asked for where someone has good ones. The others of their extents
     /// are looked at, too.
     pub(in crate::replica) fn found_bad(&mut self, context: &mut Context<'_, R>, blocks: &[u64]) {
+        // Without its origin, a clone's inherited blocks look bad. Real damage is found again when the origin is back.
+        if self.lacks_origin() {
+            return;
+        }
         for block in blocks {
             if !self.mending.bad.contains(block) {
                 self.scrub.look_at(block / EXTENT_BLOCKS);

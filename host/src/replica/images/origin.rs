@@ -255,6 +255,10 @@ impl<R> Replica<R> {
         if is_unanswered && matches!(question.event, StoreEvent::Status { .. }) {
             self.images.restoring.stop();
         }
+        // The blocks are not damaged: clients must get an error that sends them to another node.
+        if is_unanswered && self.origin().is_some() {
+            self.on_origin(context, false);
+        }
         let event = question.filled(self.volume, answer, blocks);
         self.on_store(context, event);
     }
