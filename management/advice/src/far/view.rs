@@ -195,7 +195,7 @@ fn is_caught_up(catalog: &Catalog, record: &ProtectionRecord, far_point: Option<
     let theirs = record.heard.as_ref().map(|it| it.standing.role);
     match (record.standing.role, theirs) {
         (Role::HandedOver { .. }, _) => true,
-        (Role::Relocating { last, .. }, _) => has_arrived(last),
+        (Role::Relocating { last, .. }, _) => has_arrived(last.max(record.wanted_number)),
         (Role::Receiver, _) if record.has_own_writes => false,
         (Role::Receiver, Some(Role::Relocating { last, .. })) => has_arrived(last),
         (Role::Receiver, _) => has_arrived(0),

@@ -2,8 +2,8 @@
 
 use super::*;
 use isthmus_advice::far::view;
-use isthmus_catalog::RelocationRequest;
-use isthmus_engine::Time;
+use isthmus_catalog::{Cut, RelocationRequest, SnapshotCommand};
+use isthmus_engine::{Position, Time};
 use std::time::Duration;
 
 #[test]
@@ -49,4 +49,45 @@ fn a_relocation_is_cancelled_once_its_transfer_stands_still() {
             "{seconds}"
         );
     }
+}
+
+#[test]
+fn a_relocating_source_is_not_caught_up_while_changed_settings_are_unsent() {
+    let mut cluster = Cluster::serving();
+    cluster.catalog.level = Level::FOURTH;
+    cluster.protect();
+    cluster.hear_receiver(|it| it.newest = None);
+    cluster.about_shop(ProtectionCommand::Demote(RelocationRequest {
+        turn: 2,
+        force: false,
+    }));
+    cluster.about_shop(ProtectionCommand::Cut {
+        after: 0,
+        snapshot: "last".to_owned(),
+        volumes: [DB].into(),
+        note: None,
+    });
+    let mut db = cluster.catalog.volumes[&DB].clone();
+    db.primary = db.in_sync.first().copied();
+    cluster.catalog.volumes.insert(DB, db.clone());
+    cluster.apply(Command::Snapshot(SnapshotCommand::NoteCut {
+        snapshot: cluster.catalog.snapshots.named("last").unwrap().0,
+        volume: DB,
+        primary: db.primary.unwrap(),
+        epoch: db.epoch,
+        cut: Cut {
+            position: Position {
+                epoch: db.epoch,
+                ..Position::default()
+            },
+            bytes: db.bytes,
+        },
+    }));
+    cluster.hear_receiver(|_| ());
+    assert!(view::protections(&cluster.facts())[0].caught_up);
+    cluster.apply(Command::Volume(VolumeCommand::Label {
+        volume: DB,
+        changes: [("tier".to_owned(), Some("gold".to_owned()))].into(),
+    }));
+    assert!(!view::protections(&cluster.facts())[0].caught_up);
 }
