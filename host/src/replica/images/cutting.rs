@@ -126,6 +126,13 @@ impl<R> Replica<R> {
         else {
             return;
         };
+        let needs_new_id = needs_new_id(context, snapshot, record);
+        // The lost history may have used the next ids for this point too. The protection cuts another point, with a new time.
+        if needs_new_id && context.catalog.is_cutting_point(record) {
+            let node = context.catalog.node_name(self.engine.me().node);
+            let why = format!("{node} restarted while it was being cut");
+            return self.tell_kvdb(context, SnapshotCommand::Fail { snapshot, why });
+        }
         let is_cut = |kind| kind == RecordKind::Cut { snapshot };
         let is_ordered = member.cut.is_some()
             || self.images.table.shared().any(|it| it.snapshot == snapshot)
@@ -140,7 +147,7 @@ impl<R> Replica<R> {
         }
         let doublings = attempt.saturating_sub(1).min(4);
         let hold = match record.members.len() {
-            _ if needs_new_id(context, snapshot, record) => Hold::Broken,
+            _ if needs_new_id => Hold::Broken,
             1 => Hold::Needless,
             // By an earlier primary, which may have let go.
             _ if is_ordered => Hold::Broken,

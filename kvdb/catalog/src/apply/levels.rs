@@ -111,6 +111,7 @@ impl Catalog {
         if reaches_fourth {
             self.doubt_copies_set_back();
             self.doubt_earlier_marks();
+            self.stop_cutting_points();
         }
         // Whoever has said nothing is off, or never was on.
         for (id, node) in &mut self.nodes {

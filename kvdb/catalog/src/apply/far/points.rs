@@ -5,7 +5,8 @@ use crate::apply::snapshots::Taker;
 use crate::apply::{Outcome, cut};
 use crate::level::Level;
 use crate::record::{
-    Catalog, Membership, PointId, PointRecord, ProtectionRecord, Role, SnapshotState,
+    Catalog, Membership, PointId, PointRecord, ProtectionRecord, Role, SnapshotRecord,
+    SnapshotState,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -47,6 +48,13 @@ impl Catalog {
             .is_some_and(|it| it.members.contains_key(&volume))
     }
 
+    /// Whether the snapshot is a point that is being cut.
+    #[must_use]
+    pub fn is_cutting_point(&self, snapshot: &SnapshotRecord) -> bool {
+        let mut cutting = self.far.protections.values().flat_map(|it| &it.cutting);
+        cutting.any(|(_, name)| *name == snapshot.name)
+    }
+
     /// When the point was cut, by this cluster's clock. From level 4, that is its snapshot's time.
     #[must_use]
     pub fn point_time_ms(&self, point: PointRecord) -> u64 {
@@ -72,6 +80,14 @@ impl Catalog {
                     self.note_earliest_cut(name, cut_ms);
                 }
             }
+        }
+    }
+
+    /// At the rise to level 4: gives up the points that are being cut. One may date from before a rollback of all machines, and from now
+    /// on its primary would leave that to the start of the node, which is past (decision 88).
+    pub(in crate::apply) fn stop_cutting_points(&mut self) {
+        for name in Vec::from_iter(self.far.protections.keys().cloned()) {
+            self.stop_cutting(&name);
         }
     }
 

@@ -55,13 +55,17 @@ impl Cluster {
         cluster
     }
 
-    fn cut_point(&mut self) {
+    fn begin_own_point(&mut self) {
         self.done(protection(ProtectionCommand::Cut {
             after: self.catalog.far.protections["p"].last_number,
             snapshot: "own".to_owned(),
             volumes: [DEMO].into(),
             note: None,
         }));
+    }
+
+    fn cut_point(&mut self) {
+        self.begin_own_point();
         self.cut_demo();
     }
 
@@ -130,4 +134,16 @@ fn a_late_request_for_an_earlier_point_does_not_release_the_one_in_transfer() {
     cluster.done(read(5));
     cluster.done(prune());
     assert_eq!(cluster.point_numbers(), [4, 5]);
+}
+
+#[test]
+fn the_rise_to_the_fourth_level_gives_up_the_point_that_is_being_cut() {
+    let mut cluster = Cluster::source(Level::THIRD);
+    cluster.begin_own_point();
+    let (to, mut reports) = (Level::FOURTH, levels::reports());
+    reports.values_mut().for_each(|it| it.terms.newest = to);
+    cluster.done(Command::Cluster(ClusterCommand::RaiseLevel { to, reports }));
+    assert!(cluster.catalog.snapshots.cutting(DEMO).is_none());
+    cluster.cut_point();
+    assert_eq!(cluster.point_numbers(), [2]);
 }
