@@ -136,6 +136,24 @@ fn a_failover_needs_consent_and_names_the_point_that_was_shown() {
 }
 
 #[test]
+fn a_newer_point_with_the_same_number_never_replaces_the_chosen_one() {
+    let point = |name, at_ms| json!({"number": 8, "at_ms": at_ms, "snapshot": name, "volumes": 2});
+    // With the same time, it is the same point, fetched again.
+    for (at_ms, code, words) in [
+        (2000, 1, "the newer point new also has number 8"),
+        (1000, 0, "This was a dry run"),
+    ] {
+        let points = [point("old", 1000), point("new", at_ms)];
+        let api = stand_in(&[
+            usual("POST /v1/protections/mail/failover"),
+            listed(&json!({"name": "mail", "role": "receiver", "points": points})),
+        ]);
+        let output = run(&api, "failover protection mail --to-point old --dry-run");
+        expect_words(&output, code, words);
+    }
+}
+
+#[test]
 fn a_reverse_asks_unless_nothing_has_diverged() {
     for (diverged, code, words) in [
         (json!(0), 0, "kept as snapshot logs-diverged-3"),

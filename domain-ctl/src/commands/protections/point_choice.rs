@@ -44,6 +44,16 @@ pub fn choose<'a>(
         })
 }
 
+/// The newer point that a failover would take instead, since it asks by number. A source can use a number again while the point
+/// that has it is lost here. A point that was fetched again keeps its number and time, and hides nothing.
+pub fn hidden_by<'a>(
+    points: &'a [ProtectionPoint],
+    point: &ProtectionPoint,
+) -> Option<&'a ProtectionPoint> {
+    let newest = points.iter().rfind(|it| it.number == point.number);
+    newest.filter(|it| it.at_ms != point.at_ms)
+}
+
 /// When a clock in UTC last showed this time of day.
 fn last_occurrence_ms(seconds: u32, now_ms: u64) -> u64 {
     let ago_ms = (now_ms % DAY_MS + DAY_MS - u64::from(seconds) * 1000) % DAY_MS;

@@ -225,6 +225,15 @@ fn point_number(client: &Client, name: &str, text: &str) -> Result<u64, Failure>
         let error = ApiError::new(format!("protection {name} has no such point")).because(why);
         Failure::Refused(error.next(format!("see domain-ctl describe protection {name}")))
     })?;
+    if let Some(newer) = point_choice::hidden_by(&protection.points, point) {
+        let (wanted, newer, number) = (&point.snapshot, &newer.snapshot, point.number);
+        let error = ApiError::new(format!("can't fail protection {name} over to {wanted}"))
+            .because(format!("the newer point {newer} also has number {number}"))
+            .next(format!(
+                "choose another point, or clone volumes from snapshot {wanted}"
+            ));
+        return Err(Failure::Refused(error));
+    }
     Ok(point.number)
 }
 
