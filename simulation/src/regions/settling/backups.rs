@@ -5,6 +5,7 @@ use crate::regions::operator::backups::REPOSITORY;
 use crate::regions::operator::{Operator, VOLUMES, insist};
 use crate::regions::plan::Folder;
 use crate::regions::world::{ENDS, World};
+use crate::scenario::{Fault, Scenario};
 use isthmus_advice::backups::view;
 use isthmus_catalog::{Catalog, JobId, JobOutcome, RepositoryTask};
 use std::collections::BTreeSet;
@@ -38,8 +39,22 @@ pub async fn settle(east: &Operator, west: &Operator) {
     }
 }
 
+/// Whether a node loses its disk before another one, with a new disk, has had time to fetch the key from it.
+fn replaces_two_disks_at_once(scenario: &Scenario) -> bool {
+    /// The workers look for missing keys every 2 s.
+    const FETCH_US: u64 = 3_000_000;
+    let replacements = Vec::from_iter(scenario.faults.iter().filter_map(|it| match it.fault {
+        Fault::ReplaceDisk { node, for_us } => Some((node, it.at_us..it.at_us + for_us + FETCH_US)),
+        _ => None,
+    }));
+    replacements.iter().any(|(node, without_key)| {
+        let mut others = replacements.iter().filter(|it| it.0 != *node);
+        others.any(|(_, time)| without_key.contains(&time.start))
+    })
+}
+
 impl World {
-    /// Whether all data nodes went back to before they had the key to the repository's secrets, and `status` asks to enter those again.
+    /// Whether rollbacks or new disks took the key to the repository's secrets from all data nodes, and `status` asks for the secrets.
     fn asks_for_secrets(&self, end: usize) -> bool {
         let cluster = &self.ends[end].cluster;
         let is_lost = self
@@ -48,7 +63,8 @@ impl World {
             .get(REPOSITORY)
             .is_some_and(|it| self.lacks_key(end, it.settings.secrets.key));
         is_lost
-            && cluster.scenario().has_rollbacks()
+            && (cluster.scenario().has_rollbacks()
+                || replaces_two_disks_at_once(cluster.scenario()))
             && self.able_nodes(end).first().is_some_and(|node| {
                 view::findings(&cluster.facts(*node))
                     .iter()
@@ -58,7 +74,7 @@ impl World {
 }
 
 impl Operator {
-    /// A rollback or a restore of kvdb may have brought expired keys back, or lost the secrets.
+    /// A rollback or a restore of kvdb may have brought expired keys back, or the secrets may be lost.
     pub(super) async fn renew_keys(&self) {
         let end = self.end;
         if self
