@@ -1,15 +1,18 @@
 //! The FUSE file system of an attachment: one folder with one file, `volume`, whose bytes are the volume's. Nothing is cached: each
 //! request of the kernel becomes one of NBD.
 
-use super::requests::{Action, Requests};
+use super::requests::{Action, Done, Requests};
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
     INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, ReplyAttr, ReplyData, ReplyDirectory,
     ReplyEmpty, ReplyEntry, ReplyOpen, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::ffi::OsStr;
 use std::io;
-use std::sync::Arc;
+use std::os::fd::{AsFd, OwnedFd};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tracing::warn;
@@ -37,6 +40,8 @@ const ZERO_RANGE: i32 = 0x10;
 pub struct ExportFolder {
     requests: Requests,
     block_bytes: u32,
+    /// The open `/dev/fuse`, once the folder is mounted.
+    channel: Arc<OnceLock<OwnedFd>>,
 }
 
 impl ExportFolder {
@@ -45,7 +50,30 @@ impl ExportFolder {
         ExportFolder {
             requests,
             block_bytes,
+            channel: Arc::default(),
         }
+    }
+
+    /// Mounts it, and serves it until it is unmounted.
+    ///
+    /// # Errors
+    /// When the kernel refuses the mount, or the channel to it fails.
+    pub fn serve(self, at: &Path, config: &fuser::Config) -> io::Result<()> {
+        let channel = Arc::clone(&self.channel);
+        let session = fuser::Session::new(self, at, config)?;
+        let descriptor = session.as_fd().try_clone_to_owned()?;
+        channel.get_or_init(|| descriptor);
+        session.run()
+    }
+
+    /// Submits a request, in one batch with the others that the kernel has ready.
+    fn submit(&self, action: Action, offset: u64, done: Done) {
+        let is_readable = |channel| {
+            let mut channels = [PollFd::new(channel, PollFlags::IN)];
+            poll(&mut channels, Some(&Timespec::default())) == Ok(1)
+        };
+        let has_more = || self.channel.get().is_some_and(is_readable);
+        self.requests.submit_batched(action, offset, done, has_more);
     }
 
     fn attributes(&self, inode: INodeNo) -> Option<FileAttr> {
@@ -209,8 +237,7 @@ impl Filesystem for ExportFolder {
             Err(error) => reply.error(Errno::from_i32(error)),
         };
         // It is at most what the kernel asked for.
-        self.requests
-            .submit(Action::Read(size as u32), offset, Box::new(done));
+        self.submit(Action::Read(size as u32), offset, Box::new(done));
     }
 
     fn write(
@@ -236,8 +263,7 @@ impl Filesystem for ExportFolder {
             Ok(_) => reply.written(length as u32),
             Err(error) => reply.error(Errno::from_i32(error)),
         };
-        self.requests
-            .submit(Action::Write(Arc::from(data)), offset, Box::new(done));
+        self.submit(Action::Write(Arc::from(data)), offset, Box::new(done));
     }
 
     fn fsync(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
@@ -249,7 +275,7 @@ impl Filesystem for ExportFolder {
             Ok(_) => reply.ok(),
             Err(error) => reply.error(Errno::from_i32(error)),
         };
-        self.requests.submit(Action::Flush, 0, Box::new(done));
+        self.submit(Action::Flush, 0, Box::new(done));
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {

@@ -1,6 +1,8 @@
 //! A connection to an NBD server, plain or with TLS. One thread may read while another writes, each through its own clone.
 
 use parking_lot::Mutex;
+use rustix::io::Errno;
+use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use rustls::ClientConnection;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
@@ -16,6 +18,7 @@ pub struct Link {
     /// Never locked while the socket is waited for: the server may not read until its replies are taken.
     session: Option<Arc<Mutex<Session>>>,
     incoming: Vec<u8>,
+    /// Bytes that the socket has not taken yet. They go before any others.
     outgoing: Vec<u8>,
 }
 
@@ -69,6 +72,32 @@ impl Link {
         &self.socket
     }
 
+    /// Sends without waiting. Keeps a copy of the bytes that the socket has no room for, until the next write or flush.
+    pub(crate) fn send_at_once(&mut self, mut parts: &mut [IoSlice<'_>]) -> io::Result<()> {
+        assert!(!self.has_backlog(), "the backlog must be sent first");
+        IoSlice::advance_slices(&mut parts, 0);
+        let Some(session) = &self.session else {
+            let sent = try_send(&self.socket, parts)?;
+            IoSlice::advance_slices(&mut parts, sent);
+            return write_all_vectored(&mut self.outgoing, parts);
+        };
+        while !parts.is_empty() {
+            let count = session.lock().encrypt(parts, &mut self.outgoing)?;
+            if count == 0 {
+                return Err(ErrorKind::WriteZero.into());
+            }
+            IoSlice::advance_slices(&mut parts, count);
+        }
+        let sent = try_send(&self.socket, &[IoSlice::new(&self.outgoing)])?;
+        self.outgoing.drain(..sent);
+        Ok(())
+    }
+
+    /// Whether [`Link::send_at_once`] has left bytes to be flushed.
+    pub(crate) fn has_backlog(&self) -> bool {
+        !self.outgoing.is_empty()
+    }
+
     /// Ends it, and wakes whoever waits for it.
     pub fn cut(&self) {
         // It may have ended already.
@@ -76,7 +105,25 @@ impl Link {
     }
 }
 
+/// Returns how many bytes the socket had room for.
+fn try_send(socket: &TcpStream, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+    let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+    match sendmsg(socket, parts, &mut SendAncillaryBuffer::default(), flags) {
+        Err(Errno::AGAIN | Errno::INTR) => Ok(0),
+        sent => Ok(sent?),
+    }
+}
+
 impl Session {
+    /// Appends TLS records to `into`. Returns how many bytes of `parts` they hold.
+    fn encrypt(&mut self, parts: &[IoSlice<'_>], into: &mut Vec<u8>) -> io::Result<usize> {
+        let count = self.tls.writer().write_vectored(parts)?;
+        while self.tls.wants_write() {
+            self.tls.write_tls(into)?;
+        }
+        Ok(count)
+    }
+
     /// None while more must come from the socket.
     fn decrypt(&mut self, into: &mut [u8]) -> io::Result<Option<usize>> {
         loop {
@@ -118,23 +165,18 @@ impl Write for Link {
 
     fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
         let Some(session) = &self.session else {
+            self.flush()?;
             return self.socket.write_vectored(parts);
         };
-        self.outgoing.clear();
-        let count = {
-            let tls = &mut session.lock().tls;
-            let count = tls.writer().write_vectored(parts)?;
-            while tls.wants_write() {
-                tls.write_tls(&mut self.outgoing)?;
-            }
-            count
-        };
-        self.socket.write_all(&self.outgoing)?;
+        let count = session.lock().encrypt(parts, &mut self.outgoing)?;
+        self.flush()?;
         Ok(count)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        let sent = self.socket.write_all(&self.outgoing);
+        self.outgoing.clear();
+        sent
     }
 }
 
@@ -154,3 +196,6 @@ pub(crate) fn write_all_vectored(
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

@@ -139,8 +139,8 @@ fn serve_by_fuse(
     ];
     // No request waits in this thread. Two would take turns, each with cold caches.
     config.n_threads = Some(1);
-    let folder = ExportFolder::new(requests.clone(), export.block_bytes);
-    fuser::mount(folder, at, &config)
+    ExportFolder::new(requests.clone(), export.block_bytes)
+        .serve(at, &config)
         .with_context(|| format!("{} can't be served by FUSE", at.display()))
 }
 

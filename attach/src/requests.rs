@@ -9,8 +9,8 @@
 //!
 //! A flush must not succeed over writes that the cluster has lost (I17): see [`Caching`].
 //!
-//! Threads: the *sender* makes connections and sends what has queued up; a *receiver* for each connection takes the replies. A short
-//! request that comes alone is sent by whoever submits it (`sending`).
+//! Threads: a submitter sends its requests itself if it can do so without waiting (`sending`). The *sender* makes connections and sends
+//! the rest; a *receiver* for each connection takes the replies.
 
 mod sending;
 mod unflushed;
@@ -18,6 +18,7 @@ mod unflushed;
 use super::link::Link;
 use super::nbd::{self, Export};
 use parking_lot::{Condvar, Mutex};
+use sending::{By, Gathering};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufReader, Read};
 use std::sync::Arc;
@@ -95,6 +96,13 @@ impl Request {
         }
     }
 
+    fn payload_bytes(&self) -> usize {
+        match &self.action {
+            Action::Write(data) => data.len(),
+            Action::Read(_) | Action::Zero(_) | Action::Flush => 0,
+        }
+    }
+
     fn changes(&self) -> bool {
         matches!(self.action, Action::Write(_) | Action::Zero(_))
     }
@@ -133,6 +141,7 @@ struct State {
     /// The unanswered resends of unflushed changes. Nothing else is sent meanwhile.
     resends: BTreeSet<u64>,
     unflushed: Unflushed,
+    gathering: Gathering,
     /// Changes are sent with FUA.
     writes_through: bool,
     /// A flush of this process's own is unanswered.
@@ -211,7 +220,9 @@ struct Shared {
 impl Shared {
     /// Wakes the sender, unless it would find nothing to do.
     fn wake_sender(&self, state: &State) {
-        let has_news = !state.unsent.is_empty() || state.lost || state.leave || state.stopping;
+        let has_work = !state.unsent.is_empty() && !state.gathering.can_wait()
+            || state.link.as_ref().is_some_and(Link::has_backlog);
+        let has_news = has_work || state.lost || state.leave || state.stopping;
         if has_news || state.is_flush_to_plan() {
             self.changed.notify_all();
         }
@@ -255,6 +266,18 @@ impl Requests {
 
     /// Sends a request, some time; `done` is called once.
     pub fn submit(&self, action: Action, offset: u64, done: Done) {
+        self.submit_batched(action, offset, done, || false);
+    }
+
+    /// The same, but if `has_more` announces another request right behind this one, both go in one system call. Neither method waits for
+    /// the server.
+    pub fn submit_batched(
+        &self,
+        action: Action,
+        offset: u64,
+        done: Done,
+        has_more: impl FnOnce() -> bool,
+    ) {
         let mut state = self.shared.state.lock();
         if state.over || state.stopping {
             drop(state);
@@ -262,8 +285,11 @@ impl Requests {
             return;
         }
         let cookie = state.add(action, offset, Some(done));
-        if sending::is_alone(&state, cookie) {
-            sending::send(&mut state);
+        let bytes = state.requests[&cookie].payload_bytes();
+        // A client at depth 1 is spared the system call that `has_more` may make.
+        let is_held = state.requests.len() > 1 && has_more() && state.gathering.add(bytes);
+        if !is_held {
+            sending::send(&mut state, By::Submitter);
         }
         self.shared.wake_sender(&state);
     }
@@ -472,11 +498,12 @@ fn send_all(shared: &Shared, stream: Link) -> (End, Link) {
             if let Some(stream) = state.link.take() {
                 return (end, stream);
             }
-        } else if !state.leave && sending::send(&mut state) {
+        } else if sending::send(&mut state, By::Sender) {
             continue;
         }
         state.has_flush_timer = flush_at.is_some();
-        match flush_at {
+        let send_at = state.gathering.set_timer();
+        match flush_at.into_iter().chain(send_at).min() {
             Some(due) => _ = shared.changed.wait_until(&mut state, due),
             None => shared.changed.wait(&mut state),
         }

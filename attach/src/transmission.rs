@@ -38,7 +38,7 @@ pub fn serve(socket: UnixStream, requests: Requests) -> io::Result<JoinHandle<()
 
 /// Takes one request; false for a goodbye.
 fn take(
-    input: &mut impl Read,
+    input: &mut BufReader<UnixStream>,
     replies: &Arc<Mutex<UnixStream>>,
     requests: &Requests,
 ) -> io::Result<bool> {
@@ -78,7 +78,8 @@ fn take(
     }
     let replies = Arc::clone(replies);
     let done = move |result| answer(&replies, cookie, result);
-    requests.submit(action, offset, Box::new(done));
+    let has_more = || !input.buffer().is_empty();
+    requests.submit_batched(action, offset, Box::new(done), has_more);
     Ok(true)
 }
 

@@ -1,5 +1,7 @@
 //! The other side is a socket on which each request is seen, and answered by hand.
 
+mod batches;
+
 use super::*;
 use crate::nbd::command;
 use std::io::Write;
@@ -370,7 +372,7 @@ fn requests_of_many_threads_arrive_whole_whoever_sends_them() {
             let requests = world.requests.clone();
             scope.spawn(move || {
                 for round in 0..EACH {
-                    // Short ones go from this thread when they are alone, and long ones never.
+                    // This thread sends it, unless another one is sending.
                     let data = vec![mark; BLOCK as usize * if round % 7 == 0 { 64 } else { 1 }];
                     let (done, hears) = mpsc::channel();
                     let done = Box::new(move |result| done.send(result).unwrap());
