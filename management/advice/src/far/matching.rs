@@ -34,7 +34,7 @@ pub(super) fn destination(
         })
     };
     let namesake = catalog.volumes.named(name).map(|it| it.0);
-    // The catalog accepts a volume from outside the protection only if it is a seed.
+    // The catalog accepts a volume from outside the protection only if it is a seed, or rejoins.
     if namesake.is_some_and(|it| !record.members.contains_key(&it))
         || Mutation::MatchCopiesByName.is_on()
     {
@@ -42,7 +42,7 @@ pub(super) fn destination(
         let is_same = |id| {
             is_seed_for(catalog, id, (offered, details)) || Mutation::MatchCopiesByName.is_on()
         };
-        return namesake.filter(|it| fits(*it, false) && is_same(*it));
+        return namesake.filter(|it| fits(*it, catalog.may_rejoin(*it, record)) && is_same(*it));
     }
     // The source may have undeleted a volume whose copy was set aside.
     let set_aside = record

@@ -80,3 +80,36 @@ fn a_failover_to_an_older_point_supersedes_a_living_source_whose_writes_are_kept
     let kept = format!("demo@{}", reversed.kept_snapshot.unwrap());
     assert_eq!(hash_of(near, Node::A1, &kept, 8 * MIB as u64), own_content);
 }
+
+#[test]
+fn a_volume_that_left_after_the_point_rejoins_at_the_reverse_once_it_has_no_clients() {
+    let pair = Pair::start(&Options::with_volume(MIB as u64));
+    let Pair { near, far } = &pair;
+    run(near, "create volume logs --size 1MiB");
+    write(near, Node::A1, "logs", (0, MIB), 1);
+    protect(&pair, "--volume demo --volume logs");
+    let good = sync(near, far).points.pop().unwrap();
+    run(near, "set protection shop --volume demo");
+    sync(near, far);
+    let failover = format!("failover protection shop --to-point {} --yes", good.number);
+    run(far, &failover);
+    run(far, "set protection shop --volume demo --volume logs");
+    write(far, Node::A1, "logs", (MIB / 2, MIB / 4), 3);
+    until(near, |it| it.role == Role::Superseded);
+
+    let mut client = verify::open(&near.nbd(Node::A1), "logs", SOON);
+    client.write(0, &[2; 512]).unwrap();
+    let own_content = content(near, Node::A1, "logs");
+    run(near, "reverse protection shop --yes");
+    run(far, "sync protection shop");
+    until_problem(near, "has left the protection at the receiver");
+    client.write(0, &[2; 512]).unwrap();
+    client.close();
+
+    until_roles(far, near);
+    until(near, |it| it.volumes.len() == 2 && it.problems.is_empty());
+    let reversed = sync_and_compare(far, near, &[DEMO, "logs"]);
+    assert_closed(near, "logs");
+    let kept = format!("logs@{}", reversed.kept_snapshot.unwrap());
+    assert_eq!(hash_of(near, Node::A1, &kept, MIB as u64), own_content);
+}

@@ -76,6 +76,17 @@ impl Catalog {
         is_unused && self.protection_of(id).is_none() && imported.any(|it| it.cluster_id == peer)
     }
 
+    /// Whether the first transfer after a reverse may take this volume back into the protection. The volume left it here, and the peer
+    /// failed over to a point from before that. The planner compares the identities; the worker keeps the content as a snapshot.
+    #[must_use]
+    pub fn may_rejoin(&self, id: VolumeId, record: &ProtectionRecord) -> bool {
+        let was_protected = self.live_volume(id).is_ok_and(|it| it.identity.is_some());
+        self.level >= Level::FOURTH
+            && record.has_own_writes
+            && was_protected
+            && self.protection_of(id).is_none()
+    }
+
     pub(super) fn begin_transfer(
         &mut self,
         name: &str,
@@ -96,6 +107,7 @@ impl Catalog {
             .far
             .peer_with_id(record.peer)
             .ok_or_else(|| Refusal::Conflict("its peer was removed".to_owned()))?;
+        let mut rejoining = Vec::new();
         for planned in &plan.volumes {
             let volume = &planned.name_in_source;
             let is_member = |id: VolumeId| record.members.contains_key(&id);
@@ -106,6 +118,15 @@ impl Catalog {
                 _ if !peer.may_create(volume) => format!(
                     "peer {peer_name} may not create volume {volume:.63} at the receiver: allow it there with domain-ctl set peer {peer_name} --volumes"
                 ),
+                (Destination::Existing(id), _) if self.may_rejoin(*id, &record) => {
+                    if self.volume(*id)?.primary.is_none() {
+                        rejoining.push(*id);
+                        continue;
+                    }
+                    format!(
+                        "volume {volume:.63} has left the protection at the receiver, and has clients there: stop them, and its content is kept as a snapshot; or leave it out of the protection"
+                    )
+                }
                 (Destination::Existing(id), _) if self.is_seed(*id, record.peer) => continue,
                 (Destination::New(new), None) if new.name == *volume => continue,
                 _ if self.level >= Level::FOURTH => format!(
@@ -142,7 +163,7 @@ impl Catalog {
                 }
             }
             // A seed joins only with the transfer's success, since it may turn out to have been written.
-            if part.is_new {
+            if part.is_new || rejoining.contains(&id) {
                 self.edit_protection(name, |it| _ = it.members.insert(id, Membership::Current));
             }
         }
