@@ -7,7 +7,7 @@ rules:
   # The operator watches these, and holds them with finalizers.
   - apiGroups: [stork.libopenstorage.org]
     resources: [applicationbackups, applicationbackupschedules, applicationrestores, backuplocations]
-    verbs: [get, list, watch, update]
+    verbs: [get, list, watch, update, patch]
   # It reports how far each is.
   - apiGroups: [stork.libopenstorage.org]
     resources: [applicationbackups/status, applicationbackupschedules/status, applicationrestores/status, backuplocations/status]

@@ -582,6 +582,9 @@ spec:
               backupType:
                 description: Ignored.
                 type: string
+              cron:
+                description: "Isthmus only: instead of a policy, a cron expression such as \"0 */2 * * *\", @daily or \"@every 1h\". It may begin with CRON_TZ=ZONE."
+                type: string
               reclaimPolicy:
                 description: Whether deleting the schedule deletes its ApplicationBackups. If empty, Retain.
                 enum:
@@ -803,6 +806,9 @@ spec:
                         type: boolean
                     type: object
                 type: object
+              ttl:
+                description: "Isthmus only: deletes backups older than this, such as 120h, except the last complete one. With cron, the default is 720h."
+                type: string
             type: object
           status:
             description: Its health, and the runs that are kept.
@@ -836,7 +842,7 @@ spec:
                         type: string
                     type: object
                   type: array
-                description: Oldest first, under Interval, Daily, Weekly and Monthly.
+                description: Oldest first, under Interval, Daily, Weekly, Monthly and Cron.
                 type: object
               phase:
                 description: "Isthmus only: its health."
@@ -922,10 +928,11 @@ spec:
                 description: "Isthmus only, for latest: the ApplicationBackupSchedule whose backups count. Needed if there are several."
                 type: string
               cleanupBeforeRestore:
-                description: What to do with restored objects that the backup lacks.
+                description: What to do with objects that the backup lacks.
                 enum:
                 - None
                 - CleanupRestored
+                - CleanupAll
                 nullable: true
                 type: string
               dryRun:
@@ -1658,7 +1665,7 @@ spec:
                 description: "On the static copy: the applications run at the destination."
                 type: boolean
               failedOver:
-                description: "Isthmus only, on the static copy: the namespaces that have failed over, and not yet back."
+                description: "Isthmus only: the namespaces that have failed over, and not yet back."
                 items:
                   type: string
                 type: array
@@ -1666,6 +1673,12 @@ spec:
                 description: Isthmus only, on the static copy of an asynchronous pair.
                 nullable: true
                 properties:
+                  arrived:
+                    description: The numbers of the points that this cluster's storage has.
+                    items:
+                      format: int64
+                      type: integer
+                    type: array
                   covered:
                     description: "While the applications run here: the volumes that the protection has been told of."
                     items:
@@ -1674,6 +1687,40 @@ spec:
                   cutFor:
                     description: "While the applications run here: the uid of the last action for which a point was cut."
                     type: string
+                  earlier:
+                    description: "If the application has lost its last volume: the points from before."
+                    nullable: true
+                    properties:
+                      points:
+                        description: Oldest first.
+                        items:
+                          description: The volumes and objects of an application at one time.
+                          properties:
+                            number:
+                              description: Its number in the protection; 0 if the application has no volumes.
+                              format: int64
+                              type: integer
+                            objects:
+                              description: "The hash of its objects, which Secrets hold. Empty if none were kept: then the objects in this cluster count."
+                              type: string
+                            parts:
+                              description: The number of those Secrets.
+                              format: int64
+                              type: integer
+                            timestamp:
+                              description: When it was cut.
+                              type: string
+                          type: object
+                        type: array
+                      protection:
+                        description: The protection that has them.
+                        type: string
+                    type: object
+                  hasAllWrites:
+                    description: >-
+                      Whether it has every write without serving them, as after a failback that the
+                      source did not finish.
+                    type: boolean
                   intervalSeconds:
                     description: The time between two migrations.
                     format: int64
@@ -1704,6 +1751,9 @@ spec:
                   protection:
                     description: The protection of the volumes; empty if the application has none.
                     type: string
+                  serves:
+                    description: Whether this cluster's storage serves the volumes.
+                    type: boolean
                   sourceIsUnreachable:
                     default: false
                     description: Whether this cluster's storage can't reach the source's.

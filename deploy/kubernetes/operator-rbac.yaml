@@ -20,7 +20,7 @@ rules:
   # It holds an unfinished action with a finalizer, and suspends and resumes schedules.
   - apiGroups: [stork.libopenstorage.org]
     resources: [actions, migrationschedules]
-    verbs: [update]
+    verbs: [update, patch]
   # Schedules and actions start migrations; retention deletes them.
   - apiGroups: [stork.libopenstorage.org]
     resources: [migrations]

@@ -32,6 +32,14 @@ rules:
   - apiGroups: [stork.libopenstorage.org]
     resources: [clusterpairs, namespacedschedulepolicies]
     verbs: [get, create, update]
+  # It keeps an application's backup schedules here, so that its backups follow a failover.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [applicationbackupschedules]
+    verbs: [get, list, create, update, delete]
+  # And their locations.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [backuplocations]
+    verbs: [get, create, update]
   # It does the source's steps of the actions that are made here.
   - apiGroups: [stork.libopenstorage.org]
     resources: [actions]

@@ -26,6 +26,22 @@ groups:
           summary: "Another cluster writes the backups of {{ $labels.object }}"
           description: "This cluster takes no backups, and the application may be running in both."
           runbook: docs/operate/alerts.md#isthmusapplicationbackupcollision
+      - alert: IsthmusApplicationBackupSuspended
+        expr: isthmus_operator_backup_schedule_suspended == 1
+        for: 24h
+        labels: {severity: warning}
+        annotations:
+          summary: "Backup schedule {{ $labels.object }} has been suspended for a day"
+          description: "The application gets no backups."
+          runbook: docs/operate/alerts.md#isthmusapplicationbackupsuspended
+      - alert: IsthmusMigrationLate
+        expr: isthmus_operator_migration_schedule_late == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Migration schedule {{ $labels.object }} is late"
+          description: "No complete migration has finished in time, so a failover would start old objects."
+          runbook: docs/operate/alerts.md#isthmusmigrationlate
       - alert: IsthmusBackupLocationUnavailable
         expr: isthmus_operator_backup_location_available == 0
         for: 5m
@@ -51,10 +67,10 @@ groups:
           description: "The active cluster has stopped its backups, or the standby does not follow them."
           runbook: docs/operate/alerts.md#isthmusstandbybackupold
       - alert: IsthmusOperatorDown
-        expr: up == 0 and on (job, instance) max_over_time(isthmus_operator_backup_location_available[7d])
+        expr: up == 0 and on (job, instance) (max_over_time(isthmus_operator_backup_location_available[7d]) or max_over_time(isthmus_operator_migration_schedule_late[7d]))
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "isthmus-operator at {{ $labels.instance }} can't be scraped"
-          description: "Application backups may have stopped, and no other alert about them can fire."
+          description: "Application backups and migrations may have stopped, and no other alert about them can fire."
           runbook: docs/operate/alerts.md#isthmusoperatordown

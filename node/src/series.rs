@@ -220,6 +220,8 @@ Alerts: `deploy/prometheus/operator-alerts.yml`.
 * `isthmus_operator_backup_location_available`: 1 while a BackupLocation's backups can be listed.
 * `isthmus_operator_backup_schedule_phase`: always 1, with an ApplicationBackupSchedule's phase as the label `phase`.
 * `isthmus_operator_backup_schedule_age_seconds`: the age of its newest complete backup.
+* `isthmus_operator_backup_schedule_suspended`: 1 while it is suspended.
+* `isthmus_operator_migration_schedule_late`: 1 while a MigrationSchedule's complete run is overdue, unless its application has failed over.
 * `isthmus_operator_standby_errors`: 1 while a standby is `EnabledWithErrors`.
 * `isthmus_operator_standby_backup_age_seconds`: the age of a standby's backup, or its own age while it has none.
 ";

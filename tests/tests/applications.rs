@@ -7,6 +7,8 @@ mod control_planes;
 mod definitions;
 mod failover;
 mod killed;
+mod protection;
+mod random;
 mod regions;
 mod restores;
 mod rules;

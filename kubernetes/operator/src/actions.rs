@@ -15,11 +15,12 @@
 //! * Every stage can be repeated, and is recorded by compare-and-set before it begins.
 //! * If the source's operator falls silent, the destination's goes on without it, or ends the action.
 //!
-//! Reading order: `course` (which stage follows which), `record` (the status), `worker` (whose turn it is), `validation`,
+//! [`isthmus_applications::moves`] has the plan, and which stage follows which.
+//!
+//! Reading order: `record` (the status), `worker` (whose turn it is), `validation`,
 //! `job` (what a stage works with), `stages` (how one is run), and their steps: `stopping`, `last_mile`, `switching`, `starting`.
 //! `readiness` follows a successful action. With two storage clusters, `far` takes the place of `switching`, and `trial` runs a test failover.
 
-mod course;
 mod far;
 mod job;
 mod last_mile;
@@ -33,4 +34,5 @@ mod trial;
 mod validation;
 mod worker;
 
-pub use worker::{follow_own, follow_remote};
+use isthmus_applications::moves::course;
+pub use worker::Worker;

@@ -10,8 +10,8 @@
 //! * A schedule creates and deletes backups only while this cluster is its set's writer.
 //! * Deleting a namespace, a location or the definitions deletes no stored backup.
 //!
-//! Reading order: [`settings`], [`location`], [`sets`], [`names`], [`stored`], [`admission`]. Then [`controllers`], which runs [`upkeep`]
-//! with [`mirrors`] for each location, [`worker`] with [`capture`] and [`deletion`] for each backup, [`schedule`] with [`retention`] for
+//! Reading order: [`settings`], [`location`], [`sets`], [`names`], [`stored`], [`retained`], [`moves`], [`admission`]. Then [`controllers`], which runs [`upkeep`]
+//! with [`mirrors`] for each location, [`worker`] with [`capture`] and [`deletion`] for each backup, [`schedule`] with [`timing`] and [`retention`] for
 //! each schedule, and [`sweeper`].
 
 mod admission;
@@ -20,12 +20,15 @@ pub mod controllers;
 mod deletion;
 pub mod location;
 mod mirrors;
+mod moves;
 mod names;
+mod retained;
 mod retention;
 mod schedule;
 pub mod sets;
 mod settings;
 pub mod stored;
 mod sweeper;
+pub mod timing;
 mod upkeep;
 mod worker;

@@ -1,9 +1,10 @@
 //! The storage's cluster domains as Kubernetes objects: the status that shows them, and the updates that change them.
 
+use crate::controller::{Next, Reconciler};
 use crate::events::{self, Severity};
 use crate::site::{Place, Site};
 use crate::storage::{Switch, Switched};
-use crate::workers::{Complaint, LOOK_EVERY, RETRY_AFTER, Watched, subject};
+use crate::workers::{LOOK_EVERY, repeat, subject};
 use isthmus_api::{DomainRole, DomainState, SyncStatus, UpdateAction, endpoints};
 use isthmus_resources::cluster::{edit, edit_status, list, word};
 use isthmus_resources::domains::{DomainInfo, Domains, UpdateState, UpdateStatus};
@@ -32,11 +33,7 @@ pub async fn begin(site: &Site) -> Result<(), Error> {
 
 /// Reports again and again.
 pub async fn keep(site: &Site) {
-    let mut complaint = Complaint::default();
-    loop {
-        tokio::time::sleep(REPORT_EVERY).await;
-        complaint.note("cluster domains", report(site).await);
-    }
+    repeat("cluster domains", REPORT_EVERY, || report(site)).await;
 }
 
 /// Brings the `ClusterDomainsStatus` and [`Site::place`] up to date.
@@ -63,10 +60,22 @@ pub async fn report(site: &Site) -> Result<(), Error> {
     edit(&api, &name, |object| {
         marks::set(object, marks::STORAGE, &place.storage);
         marks::set(object, marks::STORAGE_ID, &place.storage_id);
+        marks::set(
+            object,
+            marks::POINTS_NAMESPACE,
+            &site.options.admin_namespace,
+        );
     })
     .await?;
     edit_status(&api, &name, |object| object.status = domains.clone()).await?;
     Ok(())
+}
+
+/// Where this site is, and how the domains stand now.
+pub async fn current(site: &Site) -> Result<(Place, Domains), Error> {
+    let mut known = site.local_domain.lock().await.clone();
+    let (_, place, domains) = look(site, &mut known).await?;
+    Ok((place, domains))
 }
 
 async fn look(site: &Site, known: &mut Option<String>) -> Result<(String, Place, Domains), Error> {
@@ -193,63 +202,74 @@ fn object_name(cluster: &str) -> String {
     }
 }
 
-/// Carries out one update, unless it has ended.
-pub async fn update(site: Arc<Site>, mut watched: Watched<ClusterDomainUpdate>) {
-    let mut update = watched.latest();
-    let action = match update.spec.active {
-        true => UpdateAction::Activate,
-        false => UpdateAction::Deactivate,
-    };
-    let subject = subject(&update);
-    let mut switch = Switch::new(&update.spec.clusterdomain, action, &subject);
-    let mut complaint = Complaint::default();
-    // An update that the storage never got must not take effect days later.
-    let deadline = Instant::now() + site.options.sync_timeout;
-    let mut status = update.status.clone();
-    while !has_ended(&update.status) {
-        if !has_ended(&status) {
-            let (state, reason) = match site.storage.switch(&mut switch).await {
-                Ok(Switched::Done(_)) => {
-                    // Whoever waits for the update looks at the status next.
-                    drop(report(&site).await);
-                    (UpdateState::Successful, String::new())
-                }
-                Ok(Switched::Waiting(what)) => (UpdateState::Pending, what),
-                Err(error) if error.is_passing() && Instant::now() < deadline => {
-                    (UpdateState::Pending, error.to_string())
-                }
-                Err(error) => (UpdateState::Failed, error.to_string()),
-            };
-            status = UpdateStatus {
-                status: state,
-                reason,
-            };
-        }
-        let (api, name) = (site.cluster.all(), update.name_any());
-        let written = edit_status(&api, &name, |it: &mut ClusterDomainUpdate| {
-            it.status = status.clone()
-        });
-        let Some(written) = complaint.note(&subject, written.await) else {
-            tokio::time::sleep(RETRY_AFTER).await;
-            continue;
+/// Carries out one update.
+pub struct Updater {
+    site: Arc<Site>,
+    action: UpdateAction,
+    switch: Switch,
+    /// An update that the storage never got must not take effect days later.
+    deadline: Instant,
+    /// It may not be saved yet.
+    status: UpdateStatus,
+}
+
+impl Updater {
+    pub fn new(site: Arc<Site>, update: &ClusterDomainUpdate) -> Updater {
+        let action = match update.spec.active {
+            true => UpdateAction::Activate,
+            false => UpdateAction::Deactivate,
         };
-        update = written;
-        if has_ended(&status) {
-            let severity = Severity::unless(status.status == UpdateState::Successful);
-            let text = format!(
-                "{action:?} cluster domain {}: {:?} {}",
-                update.spec.clusterdomain, status.status, status.reason
-            );
-            events::record(
-                &site.cluster,
-                &update,
-                severity,
-                &word(status.status),
-                text.trim_end(),
-            )
-            .await;
+        Updater {
+            action,
+            switch: Switch::new(&update.spec.clusterdomain, action, &subject(update)),
+            deadline: Instant::now() + site.options.sync_timeout,
+            status: UpdateStatus::default(),
+            site,
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+    }
+
+    async fn advance(&mut self) -> UpdateStatus {
+        let (status, reason) = match self.site.storage.switch(&mut self.switch).await {
+            Ok(Switched::Done(_)) => {
+                // Whoever waits for the update looks at the status next.
+                drop(report(&self.site).await);
+                (UpdateState::Successful, String::new())
+            }
+            Ok(Switched::Waiting(what)) => (UpdateState::Pending, what),
+            Err(error) if error.is_passing() && Instant::now() < self.deadline => {
+                (UpdateState::Pending, error.to_string())
+            }
+            Err(error) => (UpdateState::Failed, error.to_string()),
+        };
+        UpdateStatus { status, reason }
+    }
+}
+
+impl Reconciler for Updater {
+    type Object = ClusterDomainUpdate;
+
+    fn is_idle(&self, update: &ClusterDomainUpdate) -> bool {
+        has_ended(&update.status)
+    }
+
+    async fn reconcile(&mut self, update: ClusterDomainUpdate) -> Result<Next, Error> {
+        if !has_ended(&self.status) {
+            self.status = self.advance().await;
+        }
+        let (cluster, status) = (&self.site.cluster, &self.status);
+        let save = |it: &mut ClusterDomainUpdate| it.status = status.clone();
+        edit_status(&cluster.all(), &update.name_any(), save).await?;
+        if !has_ended(status) {
+            return Ok(Next::after(LOOK_EVERY));
+        }
+        let severity = Severity::unless(status.status == UpdateState::Successful);
+        let text = format!(
+            "{:?} cluster domain {}: {:?} {}",
+            self.action, update.spec.clusterdomain, status.status, status.reason
+        );
+        let reason = word(status.status);
+        events::record(cluster, &update, severity, &reason, text.trim_end()).await;
+        Ok(Next::Done)
     }
 }
 

@@ -3,11 +3,12 @@
 //! One operator runs in each of the two clusters (decision 49). It keeps no state of its own, so it can be killed at any time.
 //!
 //! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`], [`actions`], [`backups`], [`restores`] and [`volsync`].
-//! They share [`options`], [`site`], [`storage`], [`workers`], [`events`], [`leftovers`] and [`hook`].
+//! They share [`controller`], [`options`], [`site`], [`storage`], [`workers`], [`events`], [`leftovers`] and [`hook`].
 //! [`far`] is what they need for a pair with two storage clusters.
 
 mod actions;
 mod backups;
+mod controller;
 mod domains;
 mod events;
 mod far;

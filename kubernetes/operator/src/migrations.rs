@@ -3,14 +3,14 @@
 mod far;
 mod quiescing;
 
+use crate::controller::{Next, Reconciler};
 use crate::events::{self, Severity, some_of};
 use crate::far::peers;
 use crate::site::{Site, namespace_of, static_copy};
-use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
 use isthmus_api::SyncStatus;
 use isthmus_applications::copy::{self, Change, Direction, Route, Stamp, Verb};
 use isthmus_applications::{Selection, claims};
-use isthmus_resources::cluster::{edit_status, word};
+use isthmus_resources::cluster::{edit_status, list, word};
 use isthmus_resources::kind::Kind;
 use isthmus_resources::migration::{
     MigrationSpec, MigrationStage, MigrationState, MigrationStatus, MigrationSummary, Omission,
@@ -19,6 +19,7 @@ use isthmus_resources::migration::{
 use isthmus_resources::{Error, Migration, MigrationSchedule, marks, times};
 use jiff::Timestamp;
 use kube::ResourceExt;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,47 +32,55 @@ const OMISSIONS_LISTED_MAX: usize = 300;
 const REASON_CHARACTERS_MAX: usize = 400;
 
 /// Runs a migration to its end. Deleting the object cancels it.
-pub async fn run(site: Arc<Site>, mut watched: Watched<Migration>) {
-    let mut migration = watched.latest();
-    if migration.status.stage == MigrationStage::Final {
-        return;
-    }
-    let deadline = Instant::now() + PATIENCE;
-    let mut complaint = Complaint::default();
-    loop {
-        match migrate(&site, &mut migration).await {
-            Ok(()) => break,
-            Err(error) if error.is_passing() && Instant::now() < deadline => {
-                complaint.note(&subject(&migration), Err::<(), _>(error));
-                tokio::time::sleep(RETRY_AFTER).await;
-            }
-            Err(error) => {
-                migration.status.status = MigrationState::Failed;
-                migration.status.reason = error.to_string();
-                break;
-            }
+pub struct Worker {
+    site: Arc<Site>,
+    /// With a status that may not be saved yet.
+    migration: Option<Migration>,
+    deadline: Instant,
+}
+
+impl Worker {
+    pub fn new(site: Arc<Site>, _: &Migration) -> Worker {
+        Worker {
+            site,
+            migration: None,
+            deadline: Instant::now() + PATIENCE,
         }
     }
-    finish(&mut migration);
-    while complaint
-        .note(&subject(&migration), save(&site, &migration).await)
-        .is_none()
-    {
-        tokio::time::sleep(RETRY_AFTER).await;
+}
+
+impl Reconciler for Worker {
+    type Object = Migration;
+
+    fn is_idle(&self, migration: &Migration) -> bool {
+        migration.status.stage == MigrationStage::Final
     }
-    let MigrationStatus { status, reason, .. } = &migration.status;
-    let text = match reason.as_str() {
-        "" => "Migration completed successfully",
-        reason => reason,
-    };
-    events::record(
-        &site.cluster,
-        &migration,
-        Severity::unless(reason.is_empty()),
-        &word(status),
-        text,
-    )
-    .await;
+
+    async fn reconcile(&mut self, stored: Migration) -> Result<Next, Error> {
+        let (site, migration) = (&self.site, self.migration.get_or_insert(stored));
+        if migration.status.stage != MigrationStage::Final {
+            match migrate(site, migration).await {
+                Ok(()) => {}
+                Err(error) if error.is_passing() && Instant::now() < self.deadline => {
+                    return Err(error);
+                }
+                Err(error) => {
+                    migration.status.status = MigrationState::Failed;
+                    migration.status.reason = error.to_string();
+                }
+            }
+            finish(migration);
+        }
+        save(site, migration).await?;
+        let MigrationStatus { status, reason, .. } = &migration.status;
+        let text = match reason.as_str() {
+            "" => "Migration completed successfully",
+            reason => reason,
+        };
+        let severity = Severity::unless(reason.is_empty());
+        events::record(&site.cluster, migration, severity, &word(status), text).await;
+        Ok(Next::Done)
+    }
 }
 
 async fn migrate(site: &Arc<Site>, migration: &mut Migration) -> Result<(), Error> {
@@ -116,7 +125,51 @@ async fn migrate(site: &Arc<Site>, migration: &mut Migration) -> Result<(), Erro
         Some(capture) => capture.copy(&route, &selection, Some(&stamp)).await?,
         None => copy::run(&route, &selection, &stamp).await?,
     };
+    if route.direction == Direction::Back && changes.iter().all(|it| it.error.is_none()) {
+        copy::mark_as_copies(&route.from, &selection).await?;
+    }
     note_changes(&mut migration.status, &changes);
+    note_lost_claims(site, migration, &changes).await
+}
+
+/// Warns of the claims that the schedule's last migration has copied, and that this one has not found.
+async fn note_lost_claims(
+    site: &Site,
+    migration: &mut Migration,
+    changes: &[Change],
+) -> Result<(), Error> {
+    let Some(schedule) = marks::get(migration, marks::SCHEDULE_NAME) else {
+        return Ok(());
+    };
+    let mut earlier = list(&site.cluster.within::<Migration>(&namespace_of(migration))).await?;
+    earlier.retain(|it| {
+        marks::get(it, marks::SCHEDULE_NAME) == Some(schedule)
+            && matches!(
+                it.status.status,
+                MigrationState::Successful | MigrationState::PartialSuccess
+            )
+    });
+    let last = earlier.iter().max_by_key(|it| it.status.finish_timestamp);
+    let found = BTreeSet::from_iter(
+        (changes.iter().filter(|it| it.verb != Verb::Purge))
+            .map(|it| (&it.object.kind, &it.object.namespace, &it.object.name)),
+    );
+    let lost = last
+        .iter()
+        .flat_map(|it| &it.status.resources)
+        .filter(|it| {
+            it.kind == "PersistentVolumeClaim"
+                && it.status != MigrationState::Purged
+                && !found.contains(&(&it.kind, &it.namespace, &it.name))
+        });
+    let lost = Vec::from_iter(lost.map(|it| format!("{}/{}", it.namespace, it.name)));
+    if !lost.is_empty() {
+        let (reason, lost) = (&mut migration.status.reason, some_of(&lost));
+        let warning = format!(
+            "since the last migration, the application has lost the claims {lost}. {reason}"
+        );
+        warning.trim_end_matches([' ', '.']).clone_into(reason);
+    }
     Ok(())
 }
 

@@ -1,9 +1,10 @@
 //! Cluster pairs: checking their health again and again, and following the actions at their other end.
 
+use crate::controller::{self, Next, Reconciler};
 use crate::events::{self, Severity};
 use crate::far::peers;
 use crate::site::{Site, namespace_of};
-use crate::workers::{self, Complaint, Task, Watched, subject};
+use crate::workers::Task;
 use crate::{actions, domains};
 use isthmus_resources::cluster::{edit_status, word};
 use isthmus_resources::pair::{PairConfig, PairState, PairStatus, TOKEN};
@@ -16,32 +17,42 @@ use std::time::Duration;
 /// A pair that takes longer than this to answer is not ready.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-/// Looks after one pair for as long as it exists.
-pub async fn keep(site: Arc<Site>, mut watched: Watched<ClusterPair>) {
-    let mut follower: Option<(PairConfig, Task)> = None;
-    let mut complaint = Complaint::default();
-    loop {
-        let pair = watched.latest();
-        let remote = Cluster::of_pair(&pair).await;
-        follower.take_if(|(config, _)| *config != pair.spec.config);
-        if let (None, Ok(remote)) = (&follower, &remote) {
-            let task = Task::spawn(follow_actions(
-                Arc::clone(&site),
-                pair.clone(),
-                remote.clone(),
-            ));
-            follower = Some((pair.spec.config.clone(), task));
+/// Looks after one pair.
+pub struct Worker {
+    site: Arc<Site>,
+    /// Follows the actions in the cluster that this configuration leads to.
+    follower: Option<(PairConfig, Task)>,
+}
+
+impl Worker {
+    pub const fn new(site: Arc<Site>, _: &ClusterPair) -> Worker {
+        Worker {
+            site,
+            follower: None,
         }
-        let status = examine(&site, &pair, remote).await;
-        complaint.note(&subject(&pair), report(&site, &pair, &status).await);
-        watched.changed_within(site.options.check_interval).await;
+    }
+}
+
+impl Reconciler for Worker {
+    type Object = ClusterPair;
+
+    async fn reconcile(&mut self, pair: ClusterPair) -> Result<Next, Error> {
+        let (site, remote) = (&self.site, Cluster::of_pair(&pair).await);
+        self.follower.take_if(|it| it.0 != pair.spec.config);
+        if let (None, Ok(remote)) = (&self.follower, &remote) {
+            let follow = follow_actions(Arc::clone(site), pair.clone(), remote.clone());
+            self.follower = Some((pair.spec.config.clone(), Task::spawn(follow)));
+        }
+        report(site, &pair, &examine(site, &pair, remote).await).await?;
+        Ok(Next::within(site.options.check_interval))
     }
 }
 
 async fn follow_actions(site: Arc<Site>, pair: ClusterPair, remote: Cluster) {
-    let follow =
-        |action| actions::follow_remote(Arc::clone(&site), pair.name_any(), remote.clone(), action);
-    workers::keep(remote.within(&namespace_of(&pair)), follow).await;
+    let (cluster, name) = (remote.clone(), pair.name_any());
+    let new =
+        move |_: &Action| actions::Worker::remote(Arc::clone(&site), name.clone(), cluster.clone());
+    controller::run(&remote, Some(&namespace_of(&pair)), new).await;
 }
 
 async fn examine(site: &Site, pair: &ClusterPair, remote: Result<Cluster, Error>) -> PairStatus {

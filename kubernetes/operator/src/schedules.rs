@@ -1,15 +1,17 @@
 //! Migration schedules.
 //!
 //! Each round notes how the runs ended ([`runs`]), looks at the destination, suspends the schedule if the applications
-//! have moved there, renews the destination's [`copy`], and starts the run that is due.
+//! have moved there, renews the destination's [`copy`] and [`followers`], and starts the run that is due.
 
 mod copy;
+pub mod followers;
 pub mod runs;
 
+use crate::controller::{Next, Reconciler};
 use crate::events::{self, Severity};
 use crate::far::{points, standby};
 use crate::site::{Site, namespace_of, static_copy};
-use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
+use crate::workers::RETRY_AFTER;
 use crate::{domains, hook, leftovers};
 use isthmus_resources::cluster::{edit, edit_status};
 use isthmus_resources::policy::{Pace, Policy};
@@ -26,17 +28,30 @@ const WHILE_ACTIVE_THERE: &str = "suspended while the applications are activated
 const WHILE_INACTIVE_HERE: &str =
     "suspended while this site's cluster domain is inactive; activate it, and resume the schedule";
 
-/// Looks after one schedule for as long as it exists.
-pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
-    let mut complaint = Complaint::default();
-    let mut reported = watched.latest().status.reason;
-    loop {
-        let schedule = watched.latest();
+/// Looks after one schedule, or one static copy.
+pub struct Worker {
+    site: Arc<Site>,
+    /// The trouble that the last event was about.
+    reported: String,
+}
+
+impl Worker {
+    pub fn new(site: Arc<Site>, schedule: &MigrationSchedule) -> Worker {
+        let reported = schedule.status.reason.clone();
+        Worker { site, reported }
+    }
+}
+
+impl Reconciler for Worker {
+    type Object = MigrationSchedule;
+
+    async fn reconcile(&mut self, schedule: MigrationSchedule) -> Result<Next, Error> {
+        let site = &self.site;
         let outcome = match schedule.is_static_copy() {
-            true => points::tend(&site, &schedule).await.map(|()| None),
-            false => round(&site, schedule.clone()).await,
+            true => points::tend(site, &schedule).await.map(|()| None),
+            false => round(site, schedule.clone()).await,
         };
-        let wait = match outcome.is_err() || runs::is_busy(&schedule) {
+        let limit = match outcome.is_err() || runs::is_busy(&schedule) {
             true => RETRY_AFTER,
             false => site.options.check_interval,
         };
@@ -52,24 +67,17 @@ pub async fn keep(site: Arc<Site>, mut watched: Watched<MigrationSchedule>) {
             .cluster
             .within::<MigrationSchedule>(&namespace_of(&schedule));
         let name = schedule.name_any();
-        let written = edit_status(&api, &name, |it| it.status.reason.clone_from(&reason)).await;
-        complaint.note(&subject(&schedule), written);
-        if trouble != reported && !trouble.is_empty() {
-            events::record(
-                &site.cluster,
-                &schedule,
-                Severity::Warning,
-                "Failed",
-                &trouble,
-            )
-            .await;
+        edit_status(&api, &name, |it| it.status.reason.clone_from(&reason)).await?;
+        if trouble != self.reported && !trouble.is_empty() {
+            let cluster = &site.cluster;
+            events::record(cluster, &schedule, Severity::Warning, "Failed", &trouble).await;
         }
-        reported = trouble;
-        // Our own write wakes this up, too. A trouble whose text varies must not make it spin.
-        if !reported.is_empty() {
-            tokio::time::sleep(RETRY_AFTER).await;
-        }
-        watched.changed_within(wait).await;
+        self.reported = trouble;
+        Ok(match self.reported.is_empty() {
+            true => Next::within(limit),
+            // Our own write wakes this up, too. A trouble whose text varies must not make it spin.
+            false => Next::Between(RETRY_AFTER, limit),
+        })
     }
 }
 
@@ -92,9 +100,18 @@ async fn round(site: &Site, schedule: MigrationSchedule) -> Result<Option<&'stat
         return Ok(Some(why));
     }
     let destination = site.destination(&schedule).await?;
-    if let Some(copy) = static_copy(&destination, &schedule).await?
-        && copy.status.application_activated
+    let copy = static_copy(&destination, &schedule).await?;
+    // Backups must know that without the destination.
+    if let Some(copy) = copy
+        .as_ref()
+        .filter(|it| it.status.failed_over != schedule.status.failed_over)
     {
+        let api = site.cluster.within(&namespace_of(&schedule));
+        let note =
+            |it: &mut MigrationSchedule| it.status.failed_over.clone_from(&copy.status.failed_over);
+        schedule = edit_status(&api, &schedule.name_any(), note).await?;
+    }
+    if let Some(copy) = copy.as_ref().filter(|it| it.status.application_activated) {
         if schedule.spec.auto_suspend || !copy.status.failed_over.is_empty() {
             paused = Some(WHILE_ACTIVE_THERE);
             if !schedule.spec.suspend {
@@ -119,6 +136,12 @@ async fn round(site: &Site, schedule: MigrationSchedule) -> Result<Option<&'stat
     let followed = match (&far, &policy, paused) {
         (Some(pair), Ok((policy, _)), None) => standby::renew(site, &schedule, pair, policy).await,
         _ => Ok(()),
+    };
+    let followed = match copy.filter(|it| !it.status.application_activated) {
+        Some(copy) => {
+            followed.and(followers::renew(site, &schedule, &copy.namespaces(), &destination).await)
+        }
+        None => followed,
     };
     if schedule.spec.suspend {
         return followed.map(|()| paused);

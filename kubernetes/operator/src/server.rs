@@ -3,9 +3,10 @@
 use crate::options::Options;
 use crate::site::Site;
 use crate::storage::Storage;
-use crate::workers::{Complaint, RETRY_AFTER, Task, keep};
+use crate::workers::{RETRY_AFTER, Task, repeat, retry};
 use crate::{actions, domains, migrations, pairs, schedules};
 use anyhow::Context;
+use isthmus_applications::{points, webhooks};
 use isthmus_resources::kind::Kind;
 use isthmus_resources::policy::{DEFAULT_FOR_MIGRATIONS, Policy};
 use isthmus_resources::{Cluster, Error, SchedulePolicy, kind};
@@ -51,7 +52,7 @@ async fn serve(options: Options) -> anyhow::Result<()> {
                 .with_context(|| format!("can't listen on {address}; change --health-listen"))?;
             let routes = axum::Router::new()
                 .route("/healthz", axum::routing::get(async || "ok\n"))
-                .merge(crate::metrics::routes(site.cluster.clone()));
+                .merge(crate::metrics::routes(Arc::clone(&site)));
             Some(Task::spawn(async {
                 drop(axum::serve(listener, routes).await)
             }))
@@ -69,13 +70,7 @@ async fn serve(options: Options) -> anyhow::Result<()> {
 /// Ends only if the operator is set up wrongly.
 async fn control(site: Arc<Site>) -> Result<(), Error> {
     let cluster = &site.cluster;
-    let mut complaint = Complaint::default();
-    while complaint
-        .note(cluster.server(), prepare(cluster).await)
-        .is_none()
-    {
-        tokio::time::sleep(RETRY_AFTER).await;
-    }
+    retry(cluster.server(), RETRY_AFTER, || prepare(cluster)).await;
     domains::begin(&site).await?;
     tracing::info!(
         kubernetes = cluster.server(),
@@ -83,32 +78,25 @@ async fn control(site: Arc<Site>) -> Result<(), Error> {
         time_zone = jiff::tz::TimeZone::system().iana_name(),
         "the operator is running"
     );
-    let own = || Arc::clone(&site);
-    let restores = keep(cluster.all(), |it| crate::restores::worker::run(own(), it));
+    // A started application's webhooks become strict again once their server is up, however long that takes.
+    let restore_webhooks = || async { webhooks::restore(cluster).await.map(drop) };
+    let sweep_points = || points::sweep(cluster, &site.options.admin_namespace);
     tokio::join!(
+        repeat("far points", site.options.check_interval * 6, sweep_points),
         domains::keep(&site),
-        restore_webhooks(&site),
-        crate::backups::controllers::keep(own(), restores),
-        crate::volsync::controllers::keep(own()),
-        keep(cluster.all(), |update| domains::update(own(), update)),
-        keep(cluster.all(), |pair| pairs::keep(own(), pair)),
-        keep(cluster.all(), |migration| migrations::run(own(), migration)),
-        keep(cluster.all(), |schedule| schedules::keep(own(), schedule)),
-        keep(cluster.all(), |action| actions::follow_own(own(), action)),
+        repeat("webhooks", site.options.check_interval, restore_webhooks),
+        crate::backups::controllers::keep(
+            &site,
+            site.control(crate::restores::worker::Worker::new)
+        ),
+        crate::volsync::controllers::keep(Arc::clone(&site)),
+        site.control(domains::Updater::new),
+        site.control(pairs::Worker::new),
+        site.control(migrations::Worker::new),
+        site.control(schedules::Worker::new),
+        site.control(actions::Worker::own),
     );
     Ok(())
-}
-
-/// A started application's webhooks become strict again once their server is up, however long that takes.
-async fn restore_webhooks(site: &Site) {
-    let mut complaint = Complaint::default();
-    loop {
-        tokio::time::sleep(site.options.check_interval).await;
-        complaint.note(
-            "webhooks",
-            isthmus_applications::webhooks::restore(&site.cluster).await,
-        );
-    }
 }
 
 /// Creates the definitions and default policies that are missing.

@@ -1,5 +1,6 @@
 //! What all controllers share: this site's Kubernetes cluster, the storage, and the options.
 
+use crate::controller::{self, Reconciler};
 use crate::options::Options;
 use crate::repositories::Opened;
 use crate::storage::Storage;
@@ -7,6 +8,7 @@ use isthmus_applications::Selection;
 use isthmus_resources::{Cluster, Error, MigrationSchedule};
 use kube::ResourceExt;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
 
 /// This site.
@@ -52,6 +54,12 @@ impl Place {
 }
 
 impl Site {
+    /// Reconciles all objects of a kind in this site's cluster. It never returns.
+    pub async fn control<R: Reconciler>(self: &Arc<Site>, new: fn(Arc<Site>, &R::Object) -> R) {
+        let site = Arc::clone(self);
+        controller::run(&self.cluster, None, move |it| new(Arc::clone(&site), it)).await;
+    }
+
     /// Where this site is, if that is known.
     pub fn place(&self) -> Option<Place> {
         self.place.borrow().clone()

@@ -8,6 +8,7 @@ use isthmus_api::{
     Volume, VolumeQuery, endpoints,
 };
 use isthmus_resources::Error;
+use isthmus_resources::domains::Domains;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,13 +90,15 @@ impl Storage {
         found.ok_or_else(|| Error::Refused(format!("provided cluster domain {name} not found")))
     }
 
-    /// Whether any node of a domain answers.
-    pub async fn is_heard(&self, domain: &str) -> Result<bool, Error> {
-        let nodes = self.confirmed(endpoints::list_nodes()).await?;
-        Ok(nodes
-            .items
+    /// Those of the domains of which no node answers.
+    pub async fn silent_domains(&self, domains: &Domains) -> Result<Vec<String>, Error> {
+        let nodes = self.confirmed(endpoints::list_nodes()).await?.items;
+        let names = domains
+            .cluster_domain_infos
             .iter()
-            .any(|node| node.domain == domain && node.answers))
+            .map(|it| it.name.clone());
+        let is_heard = |name: &str| nodes.iter().any(|it| it.domain == name && it.answers);
+        Ok(names.filter(|it| !is_heard(it)).collect())
     }
 
     /// Checks that a domain could be deactivated now without losing a write.

@@ -14,13 +14,12 @@
 //! * A user may be able to write the status, so it grants nothing: names in the storage derive from the namespace or the object's UID.
 //! * An object gets its finalizer before anything is made for it, and an image gets its VolumeSnapshotContent before its hold.
 //!
-//! Reading order: [`object`], [`parameters`], [`trigger`] with [`cron`], [`step`], [`names`], [`tenancy`]; then [`controllers`] and
+//! Reading order: [`object`], [`parameters`], [`trigger`], [`step`], [`names`], [`tenancy`]; then [`controllers`] and
 //! [`worker`], which runs [`sending`], [`receiving`], [`backup`] and [`restore`]. Those use [`jobs`], [`snapshots`], [`secret`],
 //! [`repository`], [`retention`] and [`images`]. [`sweeper`] frees what deleted images have held.
 
 mod backup;
 pub mod controllers;
-mod cron;
 mod images;
 mod jobs;
 mod names;

@@ -11,7 +11,6 @@
 
 pub mod budget;
 pub mod calendar;
-mod cron;
 pub(crate) mod readers;
 pub mod retention;
 pub mod scheduler;

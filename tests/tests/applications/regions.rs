@@ -40,7 +40,7 @@ fn with_image() -> Options {
     options.and_volume("image", BALLAST_AT + BALLAST_BYTES, &[])
 }
 
-fn start() -> (Sites, Bridge) {
+pub fn start() -> (Sites, Bridge) {
     let mut bridge = Bridge::start(Condition::slow(Duration::from_millis(25))).unwrap();
     let Pair { near, far } = Pair::start_across(&with_image(), &mut bridge);
     clone_disk(&near);
@@ -49,7 +49,7 @@ fn start() -> (Sites, Bridge) {
 
 /// Has a schedule run now. The status of that migration.
 #[track_caller]
-fn migrate(site: &Site, schedule: &str) -> Value {
+pub fn migrate(site: &Site, schedule: &str) -> Value {
     next_second();
     site.cluster
         .patch_status(

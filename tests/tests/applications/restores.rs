@@ -1,5 +1,6 @@
 //! ApplicationRestores, with real API servers, storage clusters and an S3 server.
 
+mod limits;
 mod once;
-mod rig;
+pub mod rig;
 mod standby;

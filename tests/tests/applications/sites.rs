@@ -48,7 +48,8 @@ impl Sites {
         Sites::start_on(storage, None)
     }
 
-    pub fn start_on(storage: Storage, far: Option<Storage>) -> Sites {
+    /// Two operators, without an application, pods or a pair.
+    pub fn empty(storage: Storage, far: Option<Storage>) -> Sites {
         let source = Site::new(&storage, Node::A1);
         let destination = Site::new(far.as_ref().unwrap_or(&storage), Node::B1);
         let address = destination
@@ -69,12 +70,18 @@ impl Sites {
             storage,
             far,
         };
+        sites.source.restart_operator(&PATIENT);
+        sites.destination.restart_operator(&PATIENT);
+        sites
+    }
+
+    pub fn start_on(storage: Storage, far: Option<Storage>) -> Sites {
+        let mut sites = Sites::empty(storage, far);
         let judges = [sites.judge(), sites.judge()];
         for (site, judge) in [&mut sites.source, &mut sites.destination]
             .into_iter()
             .zip(judges)
         {
-            site.restart_operator(&PATIENT);
             site.start_kubelet(judge, &sites.ledger);
         }
         sites
@@ -236,6 +243,11 @@ impl Sites {
     #[track_caller]
     pub fn finish(self) {
         self.until_written_at(Node::A1);
+        self.check_logs();
+    }
+
+    #[track_caller]
+    pub fn check_logs(&self) {
         for log in [self.source.log(), self.destination.log()] {
             // A missing right; the Secret, plain and in base64; the beginning of a token's claims.
             for word in ["forbidden", "swordfish", "c3dvcmRmaXNo", ".eyJ", "panicked"] {

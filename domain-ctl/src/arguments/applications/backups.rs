@@ -232,6 +232,12 @@ pub struct NewBackupSchedule {
         default_value = "default-applicationbackup-policy"
     )]
     pub policy: String,
+    /// Instead of a policy: a cron expression, such as '0 */2 * * *' or '@every 1h'
+    #[arg(long, value_name = "EXPRESSION", conflicts_with = "policy")]
+    pub cron: Option<String>,
+    /// Delete backups older than this, such as 120h [default with --cron: 720h]
+    #[arg(long, value_name = "DURATION")]
+    pub ttl: Option<String>,
     /// Create it suspended
     #[arg(long)]
     pub suspend: bool,
@@ -270,6 +276,9 @@ pub struct NewRestore {
     /// Delete the objects of earlier restores that the backup lacks [default: true for a standby]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     pub cleanup: Option<bool>,
+    /// Delete every object that the backup would have selected but lacks, also those that users have created
+    #[arg(long, conflicts_with = "cleanup")]
+    pub cleanup_all: bool,
     /// Take the schedule's backups over from the cluster that wrote them, and start the workloads
     #[arg(long)]
     pub activate: bool,

@@ -34,7 +34,7 @@ pub async fn start(request: &Request, wait: Option<Duration>) -> Result<(), Fail
         return Err(refused(format!("at the paired cluster, {why}")));
     }
     if let (ActionType::Failover, Some(far)) = (request.action, &request.schedule.status.far) {
-        tell(&request.far_outlook(far));
+        tell(&request.far_outlook(&far.for_point(request.point)));
     }
     let (verb, namespace) = (word(request.action), &request.namespace);
     let schedule = request.schedule.name_any();
@@ -70,7 +70,8 @@ async fn free_name(request: &Request) -> Result<String, Failure> {
     }
 }
 
-fn action(name: &str, request: &Request) -> Action {
+/// The action that carries the request out.
+pub fn action(name: &str, request: &Request) -> Action {
     let mut action = Action::named(name);
     // A type of its own: a cluster that does not know it refuses, and does not fail over for real.
     action.spec.action_type = request

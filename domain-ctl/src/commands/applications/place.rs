@@ -5,7 +5,7 @@ use crate::arguments::Arguments;
 use crate::failure::Failure;
 use crate::output;
 use isthmus_api::text::visible;
-use isthmus_resources::{Cluster, Error};
+use isthmus_resources::{Cluster, Error, cluster};
 use kube::config::{Kubeconfig, KubeconfigError};
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -43,10 +43,7 @@ impl Place {
 
     /// The whole kubeconfig, with absolute paths.
     pub fn read_kubeconfig(&self) -> Result<Kubeconfig, KubeconfigError> {
-        match &self.kubeconfig {
-            Some(file) => Kubeconfig::read_from(file),
-            None => Kubeconfig::read(),
-        }
+        cluster::read_kubeconfig(self.kubeconfig.as_deref())
     }
 }
 

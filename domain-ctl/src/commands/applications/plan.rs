@@ -1,8 +1,9 @@
 //! `perform --dry-run`: every object and change of a failover or failback, by stage. It only reads.
 //!
-//! Reading order: [`sheet`] (what is shown), [`sites`] (the two clusters), [`stages`] (which fill the sheet), [`objects`], [`storage`], [`far`].
+//! The refusals and the stages are the operator's own, from [`isthmus_applications::moves`]. This only shows what each stage finds to do.
+//!
+//! Reading order: [`sheet`] (what is shown), [`sites`] (the two clusters), [`stages`] (which fill the sheet), [`objects`], [`storage`].
 
-mod far;
 mod objects;
 mod sheet;
 mod sites;

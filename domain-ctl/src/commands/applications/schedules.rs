@@ -21,7 +21,7 @@ use kube::{Api, ResourceExt};
 pub async fn create(place: &Place, new: &NewSchedule) -> Result<(), Failure> {
     let name = names::only(&new.names, "migration schedule")?;
     let mut schedule = schedule(name, new)?;
-    let own_policy = new.interval.map(|minutes| policies::every(name, minutes));
+    let mut own_policy = new.interval.map(|minutes| policies::every(name, minutes));
     let unmade =
         |why: String| format!("could not create a schedule policy with specified interval: {why}");
     if let Some(own) = &own_policy {
@@ -33,14 +33,24 @@ pub async fn create(place: &Place, new: &NewSchedule) -> Result<(), Failure> {
     spec.exclude_resource_types = kinds(&cluster, &new.exclude_resource_types).await?;
     let schedules: Api<MigrationSchedule> = cluster.within(&place.namespace);
     let (policies, how) = (cluster.all::<SchedulePolicy>(), PostParams::default());
-    match &own_policy {
+    match &mut own_policy {
         Some(own) if found(schedules.get(name).await)?.is_none() => {
+            // A schedule of another namespace may have the name, and a namespaced policy would hide ours.
+            let namespaced = cluster.within::<NamespacedSchedulePolicy>(&place.namespace);
+            if found(policies.get(name).await)?.is_some()
+                || found(namespaced.get(name).await)?.is_some()
+            {
+                schedule.spec.schedule_policy_name = format!("{name}.{}", place.namespace);
+                own.metadata.name = Some(schedule.spec.schedule_policy_name.clone());
+            }
             let made = policies.create(&how, own).await;
             made.map_err(|error| refused(unmade(Error::from(error).to_string())))?;
             if let Err(error) = schedules.create(&how, &schedule).await {
                 // Without an answer the schedule may exist, and need its policy.
                 if matches!(error, kube::Error::Api(_)) {
-                    policies.delete(name, &DeleteParams::default()).await?;
+                    policies
+                        .delete(&own.name_any(), &DeleteParams::default())
+                        .await?;
                 }
                 return Err(error.into());
             }

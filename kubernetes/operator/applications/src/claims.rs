@@ -5,7 +5,7 @@ use crate::kinds::{Kind, VOLUME};
 use crate::object::Object;
 use crate::portable::RECLAIM_POLICY;
 use crate::selection::Selection;
-use crate::{collect, store, workload};
+use crate::{collect, references, scale, store, workload};
 use isthmus_resources::{Cluster, Error, cluster};
 use k8s_openapi::api::storage::v1::VolumeAttachment;
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,11 @@ pub struct Claim {
 /// If claims or volumes can't be listed.
 pub async fn list(cluster: &Cluster, selection: &Selection) -> Result<Vec<Claim>, Error> {
     let kinds = [Kind::claim(), Kind::volume()];
-    let inventory = Inventory::read(cluster, &kinds, &selection.namespaces).await?;
+    let mut inventory = Inventory::read(cluster, &kinds, &selection.namespaces).await?;
+    if !selection.spec.selectors.is_empty() {
+        inventory.absorb(scale::workloads(cluster, selection).await?);
+        references::follow(&mut inventory, selection);
+    }
     Ok(among(&inventory, selection))
 }
 

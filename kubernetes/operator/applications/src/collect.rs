@@ -1,7 +1,7 @@
 //! The rules for which objects of a cluster belong to an application. They read no cluster.
 
 use crate::inventory::Inventory;
-use crate::kinds::{CLAIM, Origin, VOLUME};
+use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
 use crate::object::{Object, items, text};
 use crate::selection::{Selection, is_skipped};
 use crate::{hypershift, workload};
@@ -31,6 +31,27 @@ const MADE_BY_OWNERS: [&str; 8] = [
 
 /// The application's objects, without claims, volumes and namespaces.
 pub(crate) fn objects<'a>(inventory: &'a Inventory, selection: &Selection) -> Vec<&'a Object> {
+    let mut taken = candidates(inventory, selection);
+    let uids: BTreeSet<&str> = taken.iter().map(|object| object.uid()).collect();
+    taken.retain(|object| !is_left_to_owner(object, &uids, inventory, selection));
+    taken
+}
+
+/// The objects of unregistered kinds that [`objects`] leaves to an owner that is not taken, such as a cluster-scoped one.
+pub(crate) fn stranded<'a>(inventory: &'a Inventory, selection: &Selection) -> Vec<&'a Object> {
+    let mut stranded = candidates(inventory, selection);
+    let uids: BTreeSet<&str> = stranded.iter().map(|object| object.uid()).collect();
+    let is_made_again =
+        |link: &Value| uids.contains(text(&link["uid"])) || Kind::is_transient(text(&link["kind"]));
+    stranded.retain(|object| {
+        object.kind.origin == Origin::Found
+            && is_left_to_owner(object, &uids, inventory, selection)
+            && !object.owners().iter().any(is_made_again)
+    });
+    stranded
+}
+
+fn candidates<'a>(inventory: &'a Inventory, selection: &Selection) -> Vec<&'a Object> {
     let mut taken: Vec<&Object> = inventory.all().collect();
     taken.retain(|object| {
         !matches!(object.id(), CLAIM | VOLUME | "Namespace")
@@ -39,8 +60,6 @@ pub(crate) fn objects<'a>(inventory: &'a Inventory, selection: &Selection) -> Ve
             && !object.is_being_deleted()
             && passes_rule_of_kind(object, inventory, selection)
     });
-    let uids: BTreeSet<&str> = taken.iter().map(|object| object.uid()).collect();
-    taken.retain(|object| !is_left_to_owner(object, &uids, inventory, selection));
     taken
 }
 

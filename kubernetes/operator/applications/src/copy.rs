@@ -39,4 +39,5 @@ mod write;
 
 pub use capture::Capture;
 pub use change::{Change, Direction, Route, Stamp, Verb};
-pub use order::{plan, run, selected};
+pub use order::{mark_as_copies, plan, run, selected};
+pub use receipts::is_replaced_by_failback;

@@ -12,6 +12,9 @@ pub(crate) const HOSTED_CLUSTER: &str = "HostedCluster.hypershift.openshift.io";
 pub(crate) const CONTROL_PLANE: &str = "HostedControlPlane.hypershift.openshift.io";
 pub(crate) const NODE_POOL: &str = "NodePool.hypershift.openshift.io";
 
+/// On a HostedCluster, it makes HyperShift run its recovery steps.
+pub(crate) const RESTORED: &str = "hypershift.openshift.io/restored-from-backup";
+
 const GROUPS: [&str; 4] = [
     "hypershift.openshift.io",
     "cluster.x-k8s.io",
@@ -27,6 +30,12 @@ pub(crate) fn has_kind(kind: &Kind) -> bool {
 /// Whether an owner reference names such a kind.
 pub(crate) fn is_owner(link: &Value) -> bool {
     (text(&link["apiVersion"]).split_once('/')).is_some_and(|(group, _)| GROUPS.contains(&group))
+}
+
+/// Whether it is a node pool's Secret. HyperShift deletes one that arrives before its NodePool.
+pub(crate) fn needs_node_pool(secret: &Object) -> bool {
+    let pool = secret.annotation("hypershift.openshift.io/nodePool");
+    pool.is_some()
 }
 
 /// The namespace in which HyperShift runs a HostedCluster's control plane.

@@ -106,6 +106,17 @@ impl Inventory {
         self.objects.values()
     }
 
+    pub fn within<'a>(
+        &'a self,
+        id: &str,
+        namespace: &str,
+    ) -> impl Iterator<Item = &'a Object> + use<'a> {
+        let first = key(id, namespace, "");
+        let from = self.objects.range(first.clone()..);
+        let own = from.take_while(move |(key, _)| (&key.0, &key.1) == (&first.0, &first.1));
+        own.map(|(_, object)| object)
+    }
+
     pub fn of(&self, id: &str) -> Vec<&Object> {
         let from = self.objects.range(key(id, "", "")..);
         let objects = from.map(|(_, object)| object);

@@ -175,11 +175,22 @@ impl Kind {
             name: resource.kind.clone(),
             plural: resource.name.clone(),
             namespaced: resource.namespaced,
-            switches: Vec::new(),
+            switches: Switch::discovered(group, &resource.kind),
             keep_status: false,
             origin,
             flaw: None,
         })
+    }
+
+    /// Whether objects of the kind with this name describe what runs now.
+    pub fn is_transient(name: &str) -> bool {
+        name == "Job" || NEVER.contains(&name) || RECORDS.iter().any(|it| it.1 == name)
+    }
+
+    /// A built-in kind of a namespace.
+    pub fn named(name: &str) -> Option<Arc<Kind>> {
+        let row = NAMESPACED.iter().find(|it| it.2 == name)?;
+        Some(Arc::new(Kind::built_in(*row, true)))
     }
 
     pub fn is_same(&self, other: &Kind) -> bool {

@@ -3,7 +3,7 @@
 //! Objects are plain JSON, so fields that this crate does not know travel unchanged.
 //!
 //! Reading order: `kinds` (what can be collected), `object`, `store` (requests), `inventory`,
-//! [`Selection`] and `collect` (what is taken), `switch` and `workload` (stopping), `portable` (what belongs to no
+//! [`Selection`], `references` and `collect` (what is taken), `switch`, `workload` and `passive` (stopping), `portable` (what belongs to no
 //! cluster). On these stand [`claims`], [`scale`] and [`copy`], and on those [`users`] and [`moves`]. [`rules`] runs commands in pods.
 
 pub mod claims;
@@ -19,7 +19,10 @@ mod kinds;
 mod machines;
 pub mod moves;
 mod object;
+mod passive;
+pub mod points;
 mod portable;
+mod references;
 pub mod rules;
 pub mod scale;
 mod selection;

@@ -1,8 +1,14 @@
-//! The namespaces that a failover or a failback moves, judged by the destination. The operator and `--dry-run` share this planner.
+//! A failover or a failback, as the operator and `--dry-run` both plan it.
+//!
+//! This file reads from the destination which namespaces move. [`plan`] adds the storage's state, and [`course`] has the stages.
+
+pub mod course;
+pub mod plan;
 
 use crate::scale::{self, Scope, Wish};
 use crate::selection::Selection;
 use crate::{claims, hypershift};
+use isthmus_resources::action::ActionType;
 use isthmus_resources::{Cluster, Error, MigrationSchedule, marks};
 use kube::ResourceExt;
 use std::collections::BTreeSet;
@@ -26,17 +32,28 @@ pub struct Move {
 
 impl Move {
     /// Whether a failover only fences the source. One that serves is stopped first, also if nothing is to be copied from it.
-    #[must_use]
-    pub fn leaves_out_source(&self, is_source_down: bool) -> bool {
+    fn leaves_out_source(&self, is_source_down: bool) -> bool {
         self.keeps_copies && (is_source_down || !self.has_started_copies)
     }
 }
 
-/// A failover of the selected namespaces. `copy` is the destination's static copy of the schedule.
+/// What an action moves of the selected namespaces. `copy` is the destination's static copy of the schedule.
 ///
 /// # Errors
-/// Why there is nothing to fail over, or a failed read.
-pub async fn failover(
+/// Why there is nothing to move, or a failed read.
+pub async fn decide(
+    action: ActionType,
+    destination: &Cluster,
+    copy: &MigrationSchedule,
+    selection: &Selection,
+) -> Result<Move, Error> {
+    match action {
+        ActionType::Failback => failback(destination, copy, selection).await,
+        _ => failover(destination, copy, selection).await,
+    }
+}
+
+async fn failover(
     destination: &Cluster,
     copy: &MigrationSchedule,
     selection: &Selection,
@@ -97,10 +114,7 @@ pub async fn failover(
 }
 
 /// A failback of those selected namespaces that run at the destination.
-///
-/// # Errors
-/// If none does, or a read fails.
-pub async fn failback(
+async fn failback(
     destination: &Cluster,
     copy: &MigrationSchedule,
     selection: &Selection,

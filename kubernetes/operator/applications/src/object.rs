@@ -78,6 +78,8 @@ impl fmt::Display for ObjectName {
 pub(crate) struct Object {
     pub kind: Arc<Kind>,
     pub body: Value,
+    /// A selected object needs it, so its own labels don't matter.
+    pub is_needed: bool,
 }
 
 impl Object {
@@ -86,6 +88,7 @@ impl Object {
         let mut object = Object {
             kind: Arc::clone(kind),
             body,
+            is_needed: false,
         };
         object.set(&["apiVersion"], kind.api_version());
         object.set(&["kind"], kind.name.as_str());

@@ -163,6 +163,10 @@ impl Step {
         self.kind.id == "CronJob"
     }
 
+    pub(crate) fn id(&self) -> &str {
+        &self.kind.id
+    }
+
     pub(crate) fn is_hosted_cluster(&self) -> bool {
         self.kind.id == hypershift::HOSTED_CLUSTER
     }

@@ -95,9 +95,14 @@ impl Selection {
         names(&self.spec.exclude_resource_types, kind)
     }
 
+    /// Whether the selectors find the object itself.
+    pub(crate) fn has_labels(&self, object: &Object) -> bool {
+        self.spec.selectors.iter().all(|label| has(object, label))
+    }
+
     /// Whether an object's labels and annotations let it through.
     pub(crate) fn admits(&self, object: &Object) -> bool {
-        self.spec.selectors.iter().all(|label| has(object, label))
+        (object.is_needed || self.has_labels(object))
             && !(self.spec.exclude_selectors.iter()).any(|label| has(object, label))
             && !is_skipped(object)
     }

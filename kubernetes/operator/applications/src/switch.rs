@@ -10,6 +10,12 @@ const WHEN_SCALED: &str = "spec.persistentVolumeClaimRetentionPolicy.whenScaled"
 /// The longest name of an annotation, without its prefix.
 const ANNOTATION_BYTES_MAX: usize = 63;
 const PATH_KEYS_MAX: usize = 32;
+/// Group and kind. They write and prune backups on a schedule of their own, unless `spec.paused` is true.
+pub(crate) const PAUSABLE_WRITERS: [(&str, &str); 3] = [
+    ("volsync.backube", "ReplicationSource"),
+    ("volsync.backube", "ReplicationDestination"),
+    ("velero.io", "Schedule"),
+];
 
 /// A field that stops a workload.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,6 +57,12 @@ impl Switch {
         }
     }
 
+    /// The switches of a kind whose registration names none, or that has no registration.
+    pub fn discovered(group: &str, kind: &str) -> Vec<Switch> {
+        let pause = || Switch::field("spec.paused", json!(true), "true");
+        Vec::from_iter(PAUSABLE_WRITERS.contains(&(group, kind)).then(pause))
+    }
+
     /// Its switches, and why one of its paths can't be used.
     pub fn registered(kind: &RegisteredKind) -> (Vec<Switch>, Option<String>) {
         let options = std::iter::once(&kind.suspend_options).chain(&kind.custom_suspend_options);
@@ -69,6 +81,9 @@ impl Switch {
         }
         if switches.is_empty() && kind.group == "ibp.com" && kind.kind.starts_with("IBP") {
             switches.push(Switch::replicas());
+        }
+        if switches.is_empty() {
+            switches = Switch::discovered(&kind.group, &kind.kind);
         }
         (switches, flaw)
     }

@@ -34,6 +34,13 @@ pub struct ActionSpec {
 }
 
 impl ActionSpec {
+    /// The point that a failover asks for.
+    #[must_use]
+    pub fn point(&self) -> Option<i64> {
+        let point = self.action_parameter.failover_parameter.point;
+        point.filter(|_| self.action_type != ActionType::Failback)
+    }
+
     /// The name of its schedule.
     #[must_use]
     pub fn schedule(&self) -> &str {

@@ -37,6 +37,12 @@ pub struct BackupScheduleSpec {
     pub template: BackupTemplate,
     /// A NamespacedSchedulePolicy or a SchedulePolicy.
     pub schedule_policy_name: String,
+    /// Isthmus only: instead of a policy, a cron expression such as "0 */2 * * *", @daily or "@every 1h". It may begin with CRON_TZ=ZONE.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub cron: String,
+    /// Isthmus only: deletes backups older than this, such as 120h, except the last complete one. With cron, the default is 720h.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub ttl: String,
     /// Starts and deletes no more backups.
     pub suspend: bool,
     /// Whether deleting the schedule deletes its ApplicationBackups. If empty, Retain.
@@ -60,7 +66,7 @@ pub struct BackupTemplate {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct BackupScheduleStatus {
-    /// Oldest first, under Interval, Daily, Weekly and Monthly.
+    /// Oldest first, under Interval, Daily, Weekly, Monthly and Cron.
     pub items: BTreeMap<String, Vec<Run>>,
     /// Isthmus only: its health.
     pub phase: SchedulePhase,
@@ -103,7 +109,7 @@ pub enum SchedulePhase {
     Initial,
     /// It takes backups.
     Enabled,
-    /// It is suspended, or waits for a restore or for its cluster domain.
+    /// It is suspended, or waits for a restore or for its application.
     Paused,
     /// A complete backup is overdue.
     Late,

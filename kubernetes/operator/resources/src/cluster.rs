@@ -34,6 +34,22 @@ pub fn is_invalid(error: &KubeconfigError) -> bool {
     )
 }
 
+/// This file, or else the files in `KUBECONFIG`, or else `~/.kube/config`. Like kubectl, it skips missing files in that list.
+///
+/// # Errors
+/// If no file exists, or one is not valid.
+pub fn read_kubeconfig(file: Option<&Path>) -> Result<Kubeconfig, KubeconfigError> {
+    if let Some(file) = file {
+        return Kubeconfig::read_from(file);
+    }
+    let list = std::env::var_os("KUBECONFIG").unwrap_or_default();
+    let existing = std::env::split_paths(&list).filter(|it| it.exists());
+    let merged = existing
+        .map(Kubeconfig::read_from)
+        .reduce(|all, next| all?.merge(next?));
+    merged.unwrap_or_else(Kubeconfig::read)
+}
+
 /// One Kubernetes cluster. Clones share connections. It needs a Tokio runtime.
 #[derive(Clone)]
 pub struct Cluster {
@@ -54,11 +70,7 @@ impl Cluster {
     /// # Errors
     /// If there is no usable configuration. Nothing is sent yet.
     pub async fn open(file: Option<&Path>, context: Option<&str>) -> Result<Cluster, Error> {
-        let read = match file {
-            Some(file) => Kubeconfig::read_from(file),
-            None => Kubeconfig::read(),
-        };
-        match (read, Config::incluster()) {
+        match (read_kubeconfig(file), Config::incluster()) {
             (Ok(kubeconfig), _) => Cluster::of_kubeconfig(kubeconfig, context).await,
             (Err(_), Ok(config)) if file.is_none() && context.is_none() => {
                 Cluster::of_config(config)

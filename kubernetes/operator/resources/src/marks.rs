@@ -25,7 +25,9 @@ pub const NAMESPACES: &str = "isthmus.dev/namespaces";
 pub const STORAGE: &str = "isthmus.dev/storage";
 /// On a `ClusterDomainsStatus`: its storage cluster's ID, by which peers know it.
 pub const STORAGE_ID: &str = "isthmus.dev/storage-id";
-/// On an asynchronous schedule and its pair at a synchronous destination: the schedule after whose failover it runs there.
+/// On a `ClusterDomainsStatus`: the namespace in which its operator expects the objects of far points.
+pub const POINTS_NAMESPACE: &str = "isthmus.dev/points-namespace";
+/// At a destination, on an asynchronous or backup schedule and what it needs: the migration schedule after whose failover it runs there.
 pub const FOLLOWS: &str = "isthmus.dev/follows";
 /// On a namespace: the uid of the test failover that made it.
 pub const TEST_FAILOVER: &str = "isthmus.dev/test-failover";

@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 
 /// The `backupName` that stands for the newest backup.
 pub const LATEST: &str = "latest";
+/// The annotation that `CleanupAll` needs, with the value `true`. RHACM has the same.
+pub const CLEANUP_ALL_CONFIRMED: &str =
+    "cluster.open-cluster-management.io/restore-cleanup-all-confirmed";
 
 kind! {
     /// Restores an application backup, once or as a standby.
@@ -57,7 +60,7 @@ pub struct RestoreSpec {
     pub restore_sync_interval: String,
     /// Isthmus only: takes the backup set over, restores the activation data and starts the workloads.
     pub activate: bool,
-    /// Isthmus only: CleanupRestored deletes the objects of earlier restores that the backup lacks. A standby does so by default.
+    /// Isthmus only: CleanupRestored deletes the objects of earlier restores that the backup lacks. A standby does so by default. CleanupAll deletes all objects that the backup would have selected but lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cleanup_before_restore: Option<Cleanup>,
     /// Isthmus only: what to call once the workloads have started, to move users' traffic.
@@ -65,14 +68,16 @@ pub struct RestoreSpec {
     pub post_failover: Option<Hook>,
 }
 
-/// What to do with restored objects that the backup lacks.
+/// What to do with objects that the backup lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Cleanup {
     /// Keep them.
     None,
-    /// Delete them.
+    /// Delete those that a restore has written.
     CleanupRestored,
+    /// Also delete those that users have created.
+    CleanupAll,
 }
 
 /// How far a restore is.

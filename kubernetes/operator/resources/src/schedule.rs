@@ -3,7 +3,7 @@
 use crate::kind::kind;
 use crate::migration::{MigrationSpec, MigrationState};
 use crate::policy::DEFAULT_FOR_MIGRATIONS;
-use crate::{marks, times};
+use crate::{Error, marks, times};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -103,7 +103,7 @@ pub struct ScheduleStatus {
     pub items: BTreeMap<String, Vec<Run>>,
     /// On the static copy: the applications run at the destination.
     pub application_activated: bool,
-    /// Isthmus only, on the static copy: the namespaces that have failed over, and not yet back.
+    /// Isthmus only: the namespaces that have failed over, and not yet back.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed_over: Vec<String>,
     /// Isthmus only, on the static copy: the uid of the newest Action. Older ones may change nothing more.
@@ -139,6 +139,80 @@ pub struct FarStatus {
     /// While the applications run here: the uid of the last action for which a point was cut.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub cut_for: String,
+    /// The numbers of the points that this cluster's storage has.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub arrived: Vec<i64>,
+    /// Whether this cluster's storage serves the volumes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub serves: bool,
+    /// Whether it has every write without serving them, as after a failback that the source did not finish.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_all_writes: bool,
+    /// If the application has lost its last volume: the points from before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<Earlier>,
+}
+
+/// The points of an application that has no volume any more.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct Earlier {
+    /// The protection that has them.
+    pub protection: String,
+    /// Oldest first.
+    pub points: Vec<Point>,
+}
+
+impl FarStatus {
+    /// Goes on with this protection; with none, if the name is empty.
+    pub fn switch_to(&mut self, protection: &str) {
+        if self.protection == protection {
+            return;
+        }
+        let old = Earlier {
+            protection: std::mem::replace(&mut self.protection, protection.to_owned()),
+            points: std::mem::take(&mut self.points),
+        };
+        let earlier = self.earlier.take().filter(|it| it.protection == protection);
+        self.points = earlier.map(|it| it.points).unwrap_or_default();
+        self.arrived = self.points.iter().map(|it| it.number).collect();
+        self.earlier = protection.is_empty().then_some(old);
+    }
+
+    /// The status that a failover to this point works with.
+    #[must_use]
+    pub fn for_point(&self, point: Option<i64>) -> FarStatus {
+        let mut status = self.clone();
+        if let Some(earlier) = self.earlier.as_ref().filter(|_| point.is_some()) {
+            status.switch_to(&earlier.protection);
+        }
+        status
+    }
+
+    /// Checks that this point, or else any, has arrived.
+    ///
+    /// # Errors
+    /// The refusal.
+    pub fn check(&self, point: Option<i64>) -> Result<(), Error> {
+        // An operator of 0.3 does not list them.
+        let is_unknown = self.arrived.is_empty() && !self.protection.is_empty();
+        match point {
+            Some(number) if self.arrived.contains(&number) => Ok(()),
+            _ if self.usable.is_some() && (point.is_none() || is_unknown) => Ok(()),
+            _ => Err(self.lacks(point)),
+        }
+    }
+
+    /// The refusal for a point that has not arrived.
+    #[must_use]
+    pub fn lacks(&self, point: Option<i64>) -> Error {
+        Error::Refused(match point {
+            Some(number) if self.protection.is_empty() => format!("this cluster does not have point {number}: the application has no volumes, and so no points"),
+            Some(number) => format!("this cluster does not have point {number}; see `domain-ctl describe protection {}`", self.protection),
+            None => "no complete point has arrived, so there is nothing to start; see `domain-ctl get migrations` at the source".to_owned(),
+        })
+    }
 }
 
 /// The volumes and objects of an application at one time.

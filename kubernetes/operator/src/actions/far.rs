@@ -3,69 +3,21 @@
 
 use super::course;
 use super::job::Job;
-use crate::far::{objects, peers, points, protection};
-use crate::site::{Site, namespace_of, static_copy};
+use crate::far::{peers, points, protection};
+use crate::site::{namespace_of, static_copy};
 use isthmus_api::ProtectionRole::{HandedOver, Receiver, Relocating, Source, Superseded};
 use isthmus_api::{
     FailOverProtection, Protection, ProtectionRequest, RelocateProtection, ReverseProtection,
     endpoints,
 };
 use isthmus_applications::claims::{self, Claim};
-use isthmus_applications::copy::{Direction, Route, Stamp};
-use isthmus_resources::action::{FarProgress, Progress};
+use isthmus_applications::copy::{self, Direction, Route, Stamp};
+use isthmus_applications::points::Store;
+use isthmus_resources::action::FarProgress;
 use isthmus_resources::schedule::FarStatus;
-use isthmus_resources::{Action, Error, MigrationSchedule, times};
+use isthmus_resources::{Error, MigrationSchedule, times};
 use kube::ResourceExt;
 use tokio::sync::OnceCell;
-
-/// Checks an action on a schedule with these points, and notes what moves.
-pub async fn validate(
-    site: &Site,
-    action: &Action,
-    copy: &MigrationSchedule,
-    far: &FarStatus,
-    progress: &mut Progress,
-) -> Result<(), Error> {
-    let is_failback = course::is_failback(action);
-    let asked = action.spec.namespaces();
-    if !asked.is_empty() && copy.namespaces().iter().any(|it| !asked.contains(it)) {
-        return Err(Error::Refused("the volumes of an asynchronous schedule are one group, so all its namespaces move together".to_owned()));
-    }
-    let point = action
-        .spec
-        .action_parameter
-        .failover_parameter
-        .point
-        .filter(|_| !is_failback);
-    progress.far = Some(FarProgress {
-        protection: far.protection.clone(),
-        point,
-    });
-    if is_failback || far.protection.is_empty() {
-        return Ok(());
-    }
-    let found = protection::find(site, &far.protection).await?;
-    if let Some(protection) = found.as_ref().filter(|it| it.serves) {
-        progress.source_is_down = true;
-        return match point {
-            Some(_) => Err(Error::Refused(format!(
-                "this cluster serves protection {} already, and can't go back to a point",
-                protection.name
-            ))),
-            None => Ok(()),
-        };
-    }
-    // After a failback that the source did not finish, this end still has every write.
-    if !found
-        .as_ref()
-        .is_some_and(|it| matches!(it.role, Relocating | HandedOver))
-    {
-        points::usable(far, found.as_ref(), point)?;
-    }
-    progress.source_is_down =
-        point.is_some() || !peers::is_reached(site, found.and_then(|it| it.peer).as_ref()).await?;
-    Ok(())
-}
 
 /// At the source: whether a failover goes on without its last writes. A link that was down at the validation may be back.
 pub async fn is_source_lost(job: &Job<'_>) -> bool {
@@ -203,15 +155,8 @@ pub async fn restore_objects(job: &Job<'_>) -> Result<(), Error> {
     let restored = async {
         let mut selection = job.selection()?;
         // The migration of a later point may have left objects that did not exist at this one.
-        selection.spec.purge_deleted_resources |= far.points.last() != Some(point)
-            && job
-                .record
-                .action
-                .spec
-                .action_parameter
-                .failover_parameter
-                .point
-                .is_some();
+        selection.spec.purge_deleted_resources |=
+            far.points.last() != Some(point) && job.record.action.spec.point().is_some();
         let here = job.destination.clone();
         let route = Route {
             from: here.clone(),
@@ -224,7 +169,9 @@ pub async fn restore_objects(job: &Job<'_>) -> Result<(), Error> {
             namespace: namespace_of(&copy),
             time: times::now(),
         };
-        let changes = objects::load(&job.destination, &copy, point)
+        let changes = Store::open(&job.destination, &copy)
+            .await?
+            .load(point)
             .await?
             .copy(&route, &selection, Some(&stamp))
             .await?;
@@ -297,17 +244,20 @@ pub async fn check_claims(job: &Job<'_>, far: &FarProgress, claims: &[Claim]) ->
         protection.former_volumes.contains(&it.handle)
             || (protection.volumes.contains(&it.handle) && !there.contains(&it.handle))
     };
-    match claims.iter().find(is_left_out) {
-        None => Ok(()),
-        Some(Claim {
-            namespace,
-            name,
-            handle,
-            ..
-        }) => Err(Error::Refused(format!(
-            "the destination does not use volume {handle}, so it stays unavailable at the source; delete claim {namespace}/{name} there. To keep its data, take a snapshot of the volume and clone that"
-        ))),
+    for claim in claims.iter().filter(is_left_out) {
+        if !copy::is_replaced_by_failback(&job.site.cluster, &job.destination, claim).await? {
+            let Claim {
+                namespace,
+                name,
+                handle,
+                ..
+            } = claim;
+            return Err(Error::Refused(format!(
+                "the destination does not use volume {handle}, so it stays unavailable at the source; delete claim {namespace}/{name} there. To keep its data, take a snapshot of the volume and clone that"
+            )));
+        }
     }
+    Ok(())
 }
 
 /// Failback: waits until the protection has every volume that is claimed at the destination.
@@ -443,7 +393,9 @@ async fn warn(job: &Job<'_>, text: String) -> Result<(), Error> {
 /// The static copy as it is now, and its points.
 async fn listed(job: &Job<'_>) -> Result<(MigrationSchedule, FarStatus), Error> {
     let copy = static_copy(&job.destination, &job.schedule).await?;
-    let listed = copy.and_then(|it| it.status.far.clone().map(|far| (it, far)));
+    let point = job.record.action.spec.point();
+    let listed = copy.and_then(|it| Some((it.status.far.as_ref()?.for_point(point), it)));
+    let listed = listed.map(|(far, copy)| (copy, far));
     listed.ok_or_else(|| {
         Error::Refused("the destination's static copy of the schedule was deleted".to_owned())
     })

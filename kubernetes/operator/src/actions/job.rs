@@ -109,13 +109,9 @@ impl<'a> Job<'a> {
             there.sort();
             copy.status.application_activated = !there.is_empty();
             // The applications go on from here, so a later failover must not go back to an earlier point.
-            if let Some(far) = copy
-                .status
-                .far
-                .as_mut()
-                .filter(|far| are_there && !far.protection.is_empty())
-            {
-                far.points.clear();
+            if let Some(far) = copy.status.far.as_mut().filter(|_| are_there) {
+                *far = far.for_point(self.record.action.spec.point());
+                far.points.retain(|_| far.protection.is_empty());
             }
         })
         .await?;

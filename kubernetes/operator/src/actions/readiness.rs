@@ -1,6 +1,7 @@
 //! After a successful action: reports when the workloads have become Ready. The action has ended, so a timeout only warns.
 
 use super::course;
+use crate::controller::Next;
 use crate::events::{self, Severity, some_of};
 use crate::site::{Site, namespace_of};
 use isthmus_applications::scale;
@@ -18,7 +19,7 @@ pub async fn report(
     holder: &Cluster,
     pair: Option<&str>,
     action: &Action,
-) -> Result<(), Error> {
+) -> Result<Next, Error> {
     let (status, progress, limit) = (
         &action.status,
         course::progress(action),
@@ -30,9 +31,11 @@ pub async fn report(
         })
     };
     let is_reported = status.ready_timestamp.is_some() || !status.not_ready.is_empty();
+    // The check that reports the timeout comes a little after it.
+    let is_forgotten = age() > limit + PAUSES.1 * 6;
     let is_test = action.spec.action_type == ActionType::TestFailover;
-    if status.status != ActionState::Successful || is_test || is_reported || age() > limit {
-        return Ok(());
+    if status.status != ActionState::Successful || is_test || is_reported || is_forgotten {
+        return Ok(Next::Done);
     }
     let schedules = site
         .cluster
@@ -49,15 +52,13 @@ pub async fn report(
         .await?
         .filter(runs_here)
     else {
-        return Ok(());
+        return Ok(Next::Done);
     };
     let selection = site.selection(&schedule, &progress.namespaces)?;
-    let not_ready = loop {
-        match scale::not_ready(&site.cluster, &selection).await? {
-            None => return Ok(()),
-            Some(names) if names.is_empty() || age() > limit => break some_of(&names),
-            Some(_) => tokio::time::sleep((age() / 10).clamp(PAUSES.0, PAUSES.1)).await,
-        }
+    let not_ready = match scale::not_ready(&site.cluster, &selection).await? {
+        None => return Ok(Next::Done),
+        Some(names) if names.is_empty() || age() > limit => some_of(&names),
+        Some(_) => return Ok(Next::after((age() / 10).clamp(PAUSES.0, PAUSES.1))),
     };
     let actions = holder.within::<Action>(&namespace_of(action));
     let action = edit_status(&actions, &action.name_any(), |it| {
@@ -86,5 +87,5 @@ pub async fn report(
         &text,
     )
     .await;
-    Ok(())
+    Ok(Next::Done)
 }

@@ -5,13 +5,14 @@
 use super::course;
 use super::record::Record;
 use crate::events::some_of;
-use crate::far::{objects, points, protection};
+use crate::far::points;
 use crate::site::{Site, namespace_of};
 use crate::workers::subject;
 use isthmus_api::{CloneVolume, NewVolume, endpoints};
 use isthmus_applications::Selection;
 use isthmus_applications::claims;
 use isthmus_applications::copy::{Direction, Route, Stamp};
+use isthmus_applications::points::Store;
 use isthmus_applications::scale::{self, Scope, Wish};
 use isthmus_resources::action::{ActionStage, FarProgress};
 use isthmus_resources::{Action, Error, MigrationSchedule, marks, times};
@@ -68,8 +69,8 @@ async fn start(site: &Site, record: &Record) -> Result<String, Error> {
         .await?;
     let far = copy.status.far.as_ref().filter(|_| copy.is_static_copy());
     let far = far.ok_or_else(|| Error::Refused("a test failover runs at the destination of an asynchronous pair, after its first migration".to_owned()))?;
-    protection::check_own(&copy, &far.protection)?;
-    let protection = protection::find(site, &far.protection).await?;
+    let far = &mut far.for_point(parameter.point);
+    let protection = points::observe(site, &copy, far).await?;
     let number = course::progress(action)
         .far
         .and_then(|it| it.point)
@@ -77,7 +78,7 @@ async fn start(site: &Site, record: &Record) -> Result<String, Error> {
     let point = points::usable(
         far,
         protection.as_ref(),
-        number.filter(|_| protection.is_some()),
+        number.filter(|_| protection.is_some() || parameter.point.is_some()),
     )?;
     let progress = FarProgress {
         protection: far.protection.clone(),
@@ -88,7 +89,7 @@ async fn start(site: &Site, record: &Record) -> Result<String, Error> {
         .await?;
 
     let selection = site.selection(&copy, &copy.namespaces())?;
-    let capture = objects::load(here, &copy, &point).await?;
+    let capture = Store::open(here, &copy).await?.load(&point).await?;
     let namespaces = test_namespaces(site, &selection, &parameter.test_namespace, &uid).await?;
     let originals = capture.claims(&selection);
     let clone_of = |handle: &str| {
@@ -104,7 +105,7 @@ async fn start(site: &Site, record: &Record) -> Result<String, Error> {
             .iter()
             .map(|it| (it.persistent_volume.clone(), clone_of(&it.handle))),
     );
-    let capture = capture.for_test(&namespaces, &clones, (marks::TEST_FAILOVER, &uid));
+    let (capture, left_out) = capture.for_test(&namespaces, &clones, (marks::TEST_FAILOVER, &uid));
     let mut selection = Selection {
         namespaces: namespaces.into_values().collect(),
         ..selection
@@ -175,8 +176,12 @@ async fn start(site: &Site, record: &Record) -> Result<String, Error> {
     started
         .await
         .map_err(|error| error.about(format!("the test did not start (clean up with `{undo}`)")))?;
+    let without = match left_out.is_empty() {
+        true => String::new(),
+        false => format!(", without {}, which can't be stopped", some_of(&left_out)),
+    };
     Ok(format!(
-        "the test runs on clones of {point}; end it with `{undo}`"
+        "the test runs on clones of {point}{without}; end it with `{undo}`"
     ))
 }
 

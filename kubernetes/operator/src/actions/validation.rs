@@ -1,15 +1,16 @@
 //! The first stage: what moves between which domains, and whether that can work. A refusal has changed nothing.
 
+use super::course;
 use super::record::Record;
-use super::{course, far};
 use crate::domains;
-use crate::far::standby;
+use crate::far::{points, standby};
 use crate::site::{Site, namespace_of, static_copy};
-use isthmus_api::{DomainRole, DomainState};
-use isthmus_applications::moves;
+use isthmus_api::DomainState;
+use isthmus_applications::moves::{self, plan};
+use isthmus_applications::points::Store;
 use isthmus_resources::action::{ActionStage, ActionState, ActionType, Progress};
 use isthmus_resources::cluster::{edit_status, list, word};
-use isthmus_resources::{Action, Cluster, Error, MigrationSchedule, marks, times};
+use isthmus_resources::{Action, Cluster, Error, MigrationSchedule, times};
 use kube::ResourceExt;
 
 /// Validates an action in this site's cluster, and records its first stage.
@@ -75,39 +76,35 @@ async fn validate(site: &Site, action: &Action) -> Result<Verdict, Error> {
         return Ok(Verdict::After(holder.name_any()));
     }
 
-    let mut progress = Progress {
-        schedule: copy.name_any(),
-        namespaces: namespaces(site, action, &copy)?,
-        ..Progress::default()
-    };
-    find_domains(site, &copy, &destination, &mut progress).await?;
-    let selection = site.selection(&copy, &progress.namespaces)?;
     site.check_namespaces(&namespace, &copy.namespaces())?;
-    let decision = match course::is_failback(action) {
-        true => moves::failback(&destination, &copy, &selection).await?,
-        false => moves::failover(&destination, &copy, &selection).await?,
-    };
-    progress.namespaces.clone_from(&decision.namespaces);
-    progress.warnings.clone_from(&decision.warnings);
-    progress.keeps_copies = decision.keeps_copies;
-    if let Some(status) = &copy.status.far {
-        far::validate(site, action, &copy, status, &mut progress).await?;
-    } else if action
-        .spec
-        .action_parameter
-        .failover_parameter
-        .point
-        .is_some()
-    {
-        return refuse(
-            "a synchronous pair has no points, and its failover loses nothing; leave out the point",
-        );
-    }
-    if !course::is_failback(action) {
-        check_failover(site, &mut progress).await?;
-        let parameter = &action.spec.action_parameter.failover_parameter;
-        progress.without_source =
-            parameter.skip_source_operations || decision.leaves_out_source(progress.source_is_down);
+    let selection = site.selection(&copy, &plan::namespaces(&action.spec, &copy)?)?;
+    let facts = gather(site, action, &copy, &destination).await?;
+    let decision = moves::decide(action.spec.action_type, &destination, &copy, &selection).await;
+    let running = decision
+        .as_ref()
+        .map(|it| it.running.clone())
+        .unwrap_or_default();
+    let progress = plan::make(&facts, decision)?;
+    match &facts.far {
+        _ if course::is_failback(action) => {}
+        // Nothing is stopped for a point whose objects are lost.
+        Some(far) => {
+            let asked = far
+                .points
+                .iter()
+                .find(|it| Some(it.number) == action.spec.point());
+            if let Some(point) = asked {
+                Store::open(&destination, &copy).await?.load(point).await?;
+            }
+        }
+        None if site.storage.domain(&progress.source_domain).await?.state
+            == DomainState::Active =>
+        {
+            site.storage
+                .check_deactivation(&progress.source_domain)
+                .await?;
+        }
+        None => {}
     }
 
     let uid = action.uid().unwrap_or_default();
@@ -117,7 +114,7 @@ async fn validate(site: &Site, action: &Action) -> Result<Verdict, Error> {
             it.status.action.clone_from(&uid);
             if course::is_failback(action) {
                 // What was started by hand, and stays there, must not be forgotten.
-                it.status.failed_over.clone_from(&decision.running);
+                it.status.failed_over.clone_from(&running);
             }
         }
     })
@@ -186,100 +183,37 @@ async fn find_copy(site: &Site, action: &Action) -> Result<(Cluster, MigrationSc
     }
 }
 
-fn namespaces(
+async fn gather<'a>(
     site: &Site,
-    action: &Action,
-    copy: &MigrationSchedule,
-) -> Result<Vec<String>, Error> {
-    let all = copy.namespaces();
-    let mut asked = action.spec.namespaces().to_vec();
-    asked.sort();
-    asked.dedup();
-    let foreign: Vec<&str> = asked
-        .iter()
-        .filter(|it| !all.contains(it))
-        .map(String::as_str)
-        .collect();
-    if !foreign.is_empty() {
-        return refuse(&format!(
-            "provided namespaces [{}] are not a subset of the namespaces being migrated by the given MigrationSchedule",
-            foreign.join(" ")
-        ));
-    }
-    let namespaces = if asked.is_empty() { all } else { asked };
-    if namespaces.is_empty() {
-        return refuse("the MigrationSchedule selects no namespace");
-    }
-    site.check_namespaces(&namespace_of(action), &namespaces)?;
-    Ok(namespaces)
-}
-
-async fn find_domains(
-    site: &Site,
-    copy: &MigrationSchedule,
+    action: &'a Action,
+    copy: &'a MigrationSchedule,
     destination: &Cluster,
-    progress: &mut Progress,
-) -> Result<(), Error> {
+) -> Result<plan::Facts<'a>, Error> {
     let is_destination = destination.server() == site.cluster.server();
-    let status = site.storage.domains().await?;
-    let here = site
-        .place()
-        .ok_or_else(|| Error::Passing("this cluster's domain is not known yet".to_owned()))?;
-    let is_far = copy.status.far.is_some();
-    if !is_far && marks::get(copy, marks::SOURCE_STORAGE).is_some_and(|it| it != here.storage) {
-        return refuse(
-            "the two Kubernetes clusters use different storage clusters, and no point has been sent; see `domain-ctl get migrations` at the source",
-        );
-    }
-    let source = marks::get(copy, marks::SOURCE_DOMAIN).filter(|_| is_destination);
-    if !is_far && source == Some(&here.domain) {
-        return refuse(&format!(
-            "both Kubernetes clusters are in cluster domain {}; check each operator's --api or --domain",
-            here.domain
-        ));
-    }
-    let there = match is_destination {
-        true => source.map(str::to_owned),
-        false => domains::place_of(destination)
-            .await?
-            .map(|place| place.domain),
-    };
-    let mut others =
-        (status.domains.iter()).filter(|it| it.role == DomainRole::Data && it.name != here.domain);
-    let there = match (there, others.next(), others.next()) {
-        (Some(there), _, _) => there,
-        (None, Some(only), None) => only.name.clone(),
-        (None, _, _) => {
-            return refuse(
-                "the other cluster's domain is not known; check that its operator reaches the storage",
-            );
+    let (place, domains) = domains::current(site).await?;
+    let mut far = copy
+        .status
+        .far
+        .as_ref()
+        .map(|it| it.for_point(action.spec.point()));
+    let (mut destination_domain, mut silent_domains) = (None, Vec::new());
+    match &mut far {
+        _ if !is_destination => {
+            destination_domain = domains::place_of(destination).await?.map(|it| it.domain);
         }
-    };
-    (progress.source_domain, progress.destination_domain) = match is_destination {
-        true => (there, here.domain),
-        false => (here.domain, there),
-    };
-    Ok(())
-}
-
-async fn check_failover(site: &Site, progress: &mut Progress) -> Result<(), Error> {
-    let own = site.storage.domain(&progress.destination_domain).await?;
-    if own.state != DomainState::Active {
-        return refuse(&format!(
-            "this cluster's domain {0} is {1:?}; run `domain-ctl activate clusterdomain {0} --wait` first",
-            own.name, own.state
-        ));
+        Some(far) => drop(points::observe(site, copy, far).await?),
+        None => silent_domains = site.storage.silent_domains(&domains).await?,
     }
-    if progress.far.is_some() {
-        return Ok(());
-    }
-    let source = site.storage.domain(&progress.source_domain).await?;
-    if source.state == DomainState::Active {
-        site.storage.check_deactivation(&source.name).await?;
-    }
-    progress.source_is_down =
-        source.state != DomainState::Active || !site.storage.is_heard(&source.name).await?;
-    Ok(())
+    Ok(plan::Facts {
+        spec: &action.spec,
+        copy,
+        far,
+        is_destination,
+        domains,
+        storage: Some(place.storage),
+        destination_domain,
+        silent_domains,
+    })
 }
 
 fn refuse<T>(why: &str) -> Result<T, Error> {

@@ -4,12 +4,11 @@ use super::course::{self, Party};
 use super::job::Job;
 use super::record::Record;
 use super::{readiness, stages, trial, validation};
+use crate::controller::{Finalizer, Next, Reconciler};
 use crate::site::{Site, namespace_of};
-use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
+use crate::workers::{RETRY_AFTER, subject};
 use isthmus_resources::action::{ActionStage, ActionType};
-use isthmus_resources::cluster::edit;
 use isthmus_resources::{Action, Cluster, Error, MigrationSchedule};
-use kube::ResourceExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,37 +20,8 @@ const FIRST_SIGN_WITHIN: Duration = Duration::from_secs(3);
 /// Nothing is gained by hurry where a silent source fails the action, so that waits this many times longer.
 const LENIENCE: u32 = 6;
 
-/// Follows an action in this site's cluster.
-pub async fn follow_own(site: Arc<Site>, watched: Watched<Action>) {
-    let cluster = site.cluster.clone();
-    Worker {
-        site,
-        cluster,
-        pair: None,
-        silence: None,
-    }
-    .follow(watched)
-    .await;
-}
-
-/// Follows an action at the other end of a pair, if it is about one of this site's schedules.
-pub async fn follow_remote(
-    site: Arc<Site>,
-    pair: String,
-    cluster: Cluster,
-    watched: Watched<Action>,
-) {
-    Worker {
-        site,
-        cluster,
-        pair: Some(pair),
-        silence: None,
-    }
-    .follow(watched)
-    .await;
-}
-
-struct Worker {
+/// Follows one action.
+pub struct Worker {
     site: Arc<Site>,
     /// The cluster that holds the action.
     cluster: Cluster,
@@ -61,48 +31,74 @@ struct Worker {
     silence: Option<((ActionStage, i64), Instant)>,
 }
 
-impl Worker {
-    async fn follow(mut self, mut watched: Watched<Action>) {
-        let mut complaint = Complaint::default();
-        loop {
-            let seen = watched.latest();
-            let is_held = self.pair.is_none() && seen.finalizers().iter().any(|it| it == FINALIZER);
-            if seen.status.stage == ActionStage::Final && !is_held {
-                let reported =
-                    readiness::report(&self.site, &self.cluster, self.pair.as_deref(), &seen).await;
-                let is_passing = reported.as_ref().is_err_and(Error::is_passing);
-                complaint.note(&subject(&seen), reported);
-                if !is_passing {
-                    return;
+impl Reconciler for Worker {
+    type Object = Action;
+
+    fn finalizer(&self, action: &Action) -> Option<Finalizer> {
+        self.pair.is_none().then_some(Finalizer {
+            name: FINALIZER,
+            is_wanted: action.status.stage != ActionStage::Final,
+        })
+    }
+
+    async fn reconcile(&mut self, action: Action) -> Result<Next, Error> {
+        if action.status.stage == ActionStage::Final {
+            let reported =
+                readiness::report(&self.site, &self.cluster, self.pair.as_deref(), &action);
+            return match reported.await {
+                Err(error) if !error.is_passing() => {
+                    tracing::warn!(subject = subject(&action), %error, "readiness is not reported");
+                    Ok(Next::Done)
                 }
-                tokio::time::sleep(RETRY_AFTER).await;
-                continue;
-            }
-            if complaint
-                .note(&subject(&seen), self.turn(&seen).await)
-                .is_none()
-            {
-                // While we can't look, we can't tell whether the source is silent.
-                self.silence = None;
-                tokio::time::sleep(RETRY_AFTER).await;
-            }
-            watched.changed_within(RETRY_AFTER).await;
+                next => next,
+            };
+        }
+        self.turn(action).await?;
+        Ok(Next::within(RETRY_AFTER))
+    }
+
+    /// While we can't look, we can't tell whether the source is silent.
+    fn on_error(&mut self) {
+        self.silence = None;
+    }
+
+    /// A deleted action is undone, or runs to its end.
+    async fn finalize(&mut self, action: Action) -> Result<Next, Error> {
+        match action.status.stage {
+            ActionStage::Final => Ok(Next::Done),
+            _ => self.reconcile(action).await,
+        }
+    }
+}
+
+impl Worker {
+    /// For an action in this site's cluster.
+    pub fn own(site: Arc<Site>, _: &Action) -> Worker {
+        Worker {
+            cluster: site.cluster.clone(),
+            site,
+            pair: None,
+            silence: None,
         }
     }
 
-    async fn turn(&mut self, seen: &Action) -> Result<(), Error> {
-        let namespace = namespace_of(seen);
-        let actions = self.cluster.within::<Action>(&namespace);
-        let action = match self.pair {
-            None => edit(&actions, &seen.name_any(), hold).await,
-            Some(_) => actions.get(&seen.name_any()).await.map_err(Error::from),
-        };
+    /// For an action at the other end of a pair, which may be about one of this site's schedules.
+    pub fn remote(site: Arc<Site>, pair: String, cluster: Cluster) -> Worker {
+        Worker {
+            site,
+            cluster,
+            pair: Some(pair),
+            silence: None,
+        }
+    }
+
+    async fn turn(&mut self, action: Action) -> Result<(), Error> {
+        let namespace = namespace_of(&action);
         let record = Record {
             cluster: self.cluster.clone(),
-            action: action?,
+            action,
         };
         match record.action.status.stage {
-            ActionStage::Final => return Ok(()),
             ActionStage::Initial if self.pair.is_some() => return Ok(()),
             ActionStage::Initial if record.action.spec.action_type == ActionType::TestFailover => {
                 return trial::run(&self.site, &record).await;
@@ -202,17 +198,5 @@ impl Worker {
                 .await?;
         }
         Ok(())
-    }
-}
-
-/// An action has the finalizer until it has ended.
-fn hold(action: &mut Action) {
-    let is_held = action.finalizers().iter().any(|it| it == FINALIZER);
-    match (action.status.stage == ActionStage::Final, is_held) {
-        (true, true) => action.finalizers_mut().retain(|it| it != FINALIZER),
-        (false, false) if action.metadata.deletion_timestamp.is_none() => {
-            action.finalizers_mut().push(FINALIZER.to_owned())
-        }
-        _ => {}
     }
 }

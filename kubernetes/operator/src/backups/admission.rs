@@ -123,13 +123,14 @@ pub async fn check_writer(
     namespace: &str,
     schedule: &str,
 ) -> Result<(), Obstacle> {
-    let Some(other) =
-        sets::other_writer(site, repository, &sets::name(namespace, schedule)).await?
-    else {
-        return Ok(());
-    };
+    let other = sets::other_writer(site, repository, &sets::name(namespace, schedule)).await?;
+    other.map_or(Ok(()), |it| Err(collision(&it, namespace, schedule)))
+}
+
+/// Another cluster writes the schedule's set.
+pub fn collision(other: &str, namespace: &str, schedule: &str) -> Obstacle {
     let reason = format!(
         "{other:.300} writes this schedule's backups now. If this cluster should, run `domain-ctl resume applicationbackupschedule {schedule} -n {namespace} --take-over`"
     );
-    Err(Obstacle::Phase(SchedulePhase::BackupCollision, reason))
+    Obstacle::Phase(SchedulePhase::BackupCollision, reason)
 }

@@ -1,6 +1,7 @@
 //! Reads an application's objects, takes the snapshot of its volumes between its rules, and hands both to a storage job.
 
-use super::{admission, names, sets, stored};
+use super::moves::Moves;
+use super::{admission, names, retention, sets, stored};
 use crate::quiescing::{Quiesced, resume_after_restart};
 use crate::site::{Site, namespace_of};
 use crate::snapshots;
@@ -14,7 +15,7 @@ use isthmus_resources::backup::{
     BackupStatus, BackupVolumeInfo, ObjectOutcome, Outcome, SCHEDULE_NAME,
 };
 use isthmus_resources::cluster::{edit_status, list};
-use isthmus_resources::migration::MigrationStage as Stage;
+use isthmus_resources::migration::{MigrationStage as Stage, Omission};
 use isthmus_resources::{ApplicationBackup, ApplicationBackupSchedule, Error, marks, times};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -57,7 +58,17 @@ pub async fn begin(
         &site.options.driver_name,
         namespace == site.options.admin_namespace,
     );
-    let archive = Archive::read(&site.cluster, &spec, &namespaces, driver, is_admin).await?;
+    let mut archive = Archive::read(&site.cluster, &spec, &namespaces, driver, is_admin).await?;
+    note_departures(site, &mut archive, schedule.is_some()).await?;
+    if let Some(schedule) = &schedule {
+        note_losses(
+            site,
+            &mut archive,
+            &repository,
+            &sets::name(&namespace, schedule),
+        )
+        .await?;
+    }
     let files = archive.files()?;
 
     let now = Timestamp::now().as_millisecond();
@@ -104,6 +115,72 @@ pub async fn begin(
         .call(endpoints::create_backup(&wanted).owned_by(&owner))
         .await?
         .job)
+}
+
+/// A namespace that has failed over is stale here. A schedule takes no backup of such alone, because that would become its newest.
+async fn note_departures(
+    site: &Site,
+    archive: &mut Archive,
+    is_scheduled: bool,
+) -> Result<(), Error> {
+    let (moves, volumes) = (Moves::read(site).await?, site.storage.volumes().await?);
+    // The storage may know of a far failover before this cluster does.
+    let mut closed = archive.claims();
+    closed.retain(|it| {
+        volumes
+            .get(&it.handle)
+            .is_some_and(|it| it.standby.is_some())
+    });
+    let mut stale = archive.namespaces().to_vec();
+    stale.retain(|name| {
+        moves.departed.contains(name)
+            || (!moves.received.contains(name) && closed.iter().any(|it| it.namespace == *name))
+    });
+    let why = "it runs in another cluster, so its copy here may be stale";
+    match &stale[..] {
+        [first, ..] if is_scheduled && stale == archive.namespaces() => {
+            return Err(Error::Refused(format!(
+                "namespace {first} is not backed up: {why}"
+            )));
+        }
+        _ => stale
+            .into_iter()
+            .for_each(|it| archive.add_omission(omission("Namespace", it, why.to_owned()))),
+    }
+    Ok(())
+}
+
+/// The first backup after the loss of a volume is partial.
+async fn note_losses(
+    site: &Site,
+    archive: &mut Archive,
+    repository: &str,
+    set: &str,
+) -> Result<(), Error> {
+    let (earlier, claims) = (
+        stored::of_set(site, repository, set).await?,
+        archive.claims(),
+    );
+    let volumes = claims.iter().map(|it| it.handle.as_str()).collect();
+    if let Some(last) = earlier.last() {
+        for lost in retention::lost_volumes(&last.volumes(), &volumes) {
+            let why = format!(
+                "it is gone since backup {}, which stays until you delete it",
+                last.name
+            );
+            archive.add_omission(omission("Volume", lost.to_owned(), why));
+        }
+    }
+    Ok(())
+}
+
+fn omission(kind: &str, name: String, reason: String) -> Omission {
+    Omission {
+        kind: kind.to_owned(),
+        name,
+        reason,
+        ..Omission::default()
+    }
 }
 
 /// Runs the `postExecRule` if an earlier operator stopped between the rules.

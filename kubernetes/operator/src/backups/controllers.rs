@@ -2,33 +2,23 @@
 
 use super::{schedule, sweeper, upkeep, worker};
 use crate::site::Site;
-use crate::workers::{self, Complaint};
-use isthmus_resources::{BackupLocation, Error};
+use crate::workers::retry;
+use isthmus_resources::BackupLocation;
 use kube::api::WatchParams;
 use std::sync::Arc;
 
 /// Never returns. `restores` needs the same rights, so it starts with them.
-pub async fn keep(site: Arc<Site>, restores: impl Future<Output = ()>) {
-    let (kubernetes, mut complaint) = (&site.cluster, Complaint::default());
+pub async fn keep(site: &Arc<Site>, restores: impl Future<Output = ()>) {
     let subject = "application backups need this version's definitions and RBAC manifests";
-    let (locations, wanted) = (kubernetes.all::<BackupLocation>(), WatchParams::default());
-    loop {
-        // Older rights allow a list, but no watch.
-        let watched = locations.watch(&wanted, "0").await.map(drop);
-        if complaint
-            .note(subject, watched.map_err(Error::from))
-            .is_some()
-        {
-            break;
-        }
-        tokio::time::sleep(site.options.check_interval).await;
-    }
-    let own = || Arc::clone(&site);
+    let (locations, wanted) = (site.cluster.all::<BackupLocation>(), WatchParams::default());
+    // Older rights allow a list, but no watch.
+    let watch = || async { Ok(locations.watch(&wanted, "0").await.map(drop)?) };
+    retry(subject, site.options.check_interval, watch).await;
     tokio::join!(
-        workers::keep(kubernetes.all(), |it| upkeep::keep(own(), it)),
-        workers::keep(kubernetes.all(), |it| worker::keep(own(), it)),
-        workers::keep(kubernetes.all(), |it| schedule::keep(own(), it)),
+        site.control(upkeep::Worker::new),
+        site.control(worker::Worker::new),
+        site.control(schedule::Worker::new),
         restores,
-        sweeper::keep(&site),
+        sweeper::keep(site),
     );
 }

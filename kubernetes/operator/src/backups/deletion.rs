@@ -1,10 +1,11 @@
 //! Deleting an ApplicationBackup, and with it the stored backup. In any doubt, the stored backup stays.
 
-use super::{capture, location, names, sets, stored};
+use super::{capture, location, names, retained, sets, stored};
+use crate::controller::Next;
 use crate::events::{self, Severity};
 use crate::jobs;
 use crate::site::{Site, namespace_of};
-use crate::workers::{Complaint, RETRY_AFTER, subject};
+use crate::workers::RETRY_AFTER;
 use isthmus_resources::backup::{Disposal, MIRROR_OF};
 use isthmus_resources::kind::GROUP;
 use isthmus_resources::migration::MigrationStage;
@@ -13,7 +14,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, Preconditions};
-use tokio::time::Instant;
+use std::time::Duration;
 
 /// Deletes the object, unless it is gone.
 pub async fn request(site: &Site, backup: &ApplicationBackup) -> Result<(), Error> {
@@ -35,23 +36,29 @@ pub async fn request(site: &Site, backup: &ApplicationBackup) -> Result<(), Erro
 }
 
 /// Does the finalizer's work, or gives up after the operator's --sync-timeout. The sweeper releases the snapshot.
-pub async fn finalize(site: &Site, backup: &mut ApplicationBackup) {
-    let (begun, mut complaint) = (Instant::now(), Complaint::default());
-    let why = loop {
-        let trouble = match attempt(site, backup).await {
-            Ok(None) => return,
-            Ok(Some(why)) => break why,
-            Err(error) => location::redacted(site, &namespace_of(backup), &error.to_string()).await,
-        };
-        if begun.elapsed() > site.options.sync_timeout {
-            break trouble;
+pub async fn finalize(
+    site: &Site,
+    backup: &mut ApplicationBackup,
+    waited: Duration,
+) -> Result<Next, Error> {
+    let why = match attempt(site, backup).await {
+        Ok(None) => return Ok(Next::Done),
+        Ok(Some(why)) => why,
+        Err(error) => {
+            let trouble = location::redacted(site, &namespace_of(backup), &error.to_string()).await;
+            if waited <= site.options.sync_timeout {
+                backup.status.reason = format!("not deleted yet: {trouble}");
+                capture::save(site, backup).await?;
+                return Ok(Next::after(
+                    (waited / 2).clamp(RETRY_AFTER, RETRY_AFTER * 30),
+                ));
+            }
+            trouble
         }
-        backup.status.reason = format!("not deleted yet: {trouble}");
-        complaint.note(&subject(backup), capture::save(site, backup).await);
-        tokio::time::sleep((begun.elapsed() / 2).clamp(RETRY_AFTER, RETRY_AFTER * 30)).await;
     };
     let text = format!("The stored backup was not deleted: {why}");
     events::record(&site.cluster, backup, Severity::Warning, "Retained", &text).await;
+    Ok(Next::Done)
 }
 
 /// Returns why the stored backup stays despite the reclaim policy, if it does.
@@ -63,6 +70,7 @@ async fn attempt(site: &Site, backup: &mut ApplicationBackup) -> Result<Option<S
     {
         return Err(error);
     }
+    let recorded = retained::record(site, backup).await;
     // This is the disaster that backups are for, so a running job goes on too.
     if is_collateral(site, &namespace).await? {
         return Ok(Some(
@@ -86,7 +94,12 @@ async fn attempt(site: &Site, backup: &mut ApplicationBackup) -> Result<Option<S
         return Err(Error::Passing(jobs::described(&job)));
     }
     if backup.spec.reclaim_policy == Disposal::Retain {
-        return Ok(None);
+        return match recorded {
+            Err(error) if !error.is_passing() => {
+                Ok(Some(format!("its schedule may still delete it: {error}")))
+            }
+            recorded => recorded.map(|()| None),
+        };
     }
     let location = &backup.spec.backup_location;
     let repository = match location::open(site, &namespace, location).await {

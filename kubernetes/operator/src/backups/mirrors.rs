@@ -10,7 +10,6 @@ use isthmus_resources::cluster::list;
 use isthmus_resources::kind::Kind;
 use isthmus_resources::migration::MigrationStage;
 use isthmus_resources::{ApplicationBackup, BackupLocation, Error, marks, times};
-use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::PostParams;
 
@@ -94,7 +93,7 @@ fn status(stored: &Stored) -> BackupStatus {
         large_resource_enabled: true,
         backup_path: stored.backup.id.clone(),
         trigger_timestamp: Some(stored.triggered),
-        finish_timestamp: Timestamp::from_second((stored.backup.time_ms / 1000).cast_signed()).ok(),
+        finish_timestamp: Some(stored.time()),
         total_size: volumes
             .iter()
             .map(|it| it.total_size)

@@ -3,12 +3,16 @@
 //! A run is listed as `Pending` before its backup is created, so a killed operator neither loses one nor starts two.
 
 use super::admission::{self, Obstacle};
-use super::{location, names, retention, sets};
+use super::moves::{self, Activity, TAKEN_FOR};
+use super::retention::{self, Limits};
+use super::{location, names, sets, stored, timing};
+use crate::controller::{Next, Reconciler};
 use crate::events::{self, Severity};
 use crate::names::check_name;
-use crate::schedules::{policy_named, runs};
+use crate::schedules::policy_named;
+use crate::schedules::runs::{self, is_late};
 use crate::site::{Site, namespace_of};
-use crate::workers::{Complaint, RETRY_AFTER, Watched, subject};
+use crate::workers::RETRY_AFTER;
 use isthmus_resources::backup::{Disposal, Outcome, POLICY_TYPE, SCHEDULE_NAME};
 use isthmus_resources::backup_schedule::{SchedulePhase as Phase, TAKE_OVER, Takeover};
 use isthmus_resources::cluster::{edit, edit_status, word};
@@ -19,61 +23,65 @@ use isthmus_resources::schedule::Run;
 use isthmus_resources::{
     ApplicationBackup, ApplicationBackupSchedule as Schedule, Error, marks, times,
 };
+use jiff::Timestamp;
 use kube::api::PostParams;
 use kube::{Api, Resource, ResourceExt};
 use std::sync::Arc;
 
-/// A backup is late when it is overdue by the policy's interval, within these bounds.
-const GRACE_SECONDS_MIN: i64 = 300;
-const GRACE_SECONDS_MAX: i64 = 3600;
-
-struct Worker {
+/// Looks after one schedule.
+pub struct Worker {
     site: Arc<Site>,
     schedules: Api<Schedule>,
     backups: Api<ApplicationBackup>,
     /// The newest version seen.
     schedule: Schedule,
-    /// The paces whose retention has been applied since the last run.
-    retained: Vec<Pace>,
-    /// Why that failed. A store that refuses deletions must not stop further backups.
+    /// The limits that have been applied since the last run.
+    retained: Limits,
+    /// What that has spared, or why it failed. A store that refuses deletions must not stop further backups.
     warning: String,
     /// The answer to the last request for a takeover.
     takeover: Option<Takeover>,
+    /// While the application runs elsewhere: the time of the set's newest complete backup, as last seen.
+    newest: Option<Timestamp>,
 }
 
-/// Looks after one schedule for as long as it exists.
-pub async fn keep(site: Arc<Site>, mut watched: Watched<Schedule>) {
-    let (schedule, mut complaint) = (watched.latest(), Complaint::default());
-    let mut worker = Worker {
-        schedules: site.cluster.within(&namespace_of(&schedule)),
-        backups: site.cluster.within(&namespace_of(&schedule)),
-        takeover: schedule.status.takeover.clone(),
-        site,
-        schedule,
-        retained: Vec::new(),
-        warning: String::new(),
-    };
-    while watched.latest().metadata.deletion_timestamp.is_none() {
-        let (phase, reason) = match worker.check().await {
+impl Reconciler for Worker {
+    type Object = Schedule;
+
+    fn is_idle(&self, schedule: &Schedule) -> bool {
+        schedule.metadata.deletion_timestamp.is_some()
+    }
+
+    async fn reconcile(&mut self, _: Schedule) -> Result<Next, Error> {
+        let (phase, reason) = match self.check().await {
             Ok(health) => health,
             Err(Obstacle::Phase(phase, reason)) => (phase, reason),
             Err(Obstacle::Error(error)) => (Phase::Failed, error.to_string()),
         };
-        complaint.note(
-            &subject(&worker.schedule),
-            worker.report(phase, &reason).await,
-        );
-        // Our own write wakes this up, too. A trouble whose text varies must not make it spin.
-        if phase == Phase::Failed {
-            tokio::time::sleep(RETRY_AFTER).await;
-        }
-        watched
-            .changed_within(worker.site.options.check_interval)
-            .await;
+        self.report(phase, &reason).await?;
+        let interval = self.site.options.check_interval;
+        Ok(match phase {
+            // Our own write wakes this up, too. A trouble whose text varies must not make it spin.
+            Phase::Failed => Next::Between(RETRY_AFTER, interval),
+            _ => Next::within(interval),
+        })
     }
 }
 
 impl Worker {
+    pub fn new(site: Arc<Site>, schedule: &Schedule) -> Worker {
+        Worker {
+            schedules: site.cluster.within(&namespace_of(schedule)),
+            backups: site.cluster.within(&namespace_of(schedule)),
+            takeover: schedule.status.takeover.clone(),
+            site,
+            schedule: schedule.clone(),
+            retained: Limits::default(),
+            newest: None,
+            warning: String::new(),
+        }
+    }
+
     async fn check(&mut self) -> Result<(Phase, String), Obstacle> {
         let (name, mut request) = (self.schedule.name_any(), None);
         // The request is used up first, so that a cluster which returns after an outage does not repeat it.
@@ -91,17 +99,18 @@ impl Worker {
             self.takeover = Some(Takeover { request, succeeded });
         }
         self.follow(admitted.is_ok()).await?;
-        let (repository, paces) = admitted?;
-        if self.unfinished().is_none() && self.retained != paces {
-            let applied = retention::apply(&self.site, &self.schedule, &repository, &paces).await;
-            if !matches!(applied, Ok(false)) {
-                self.retained.clone_from(&paces);
+        let (repository, limits) = admitted?;
+        if self.unfinished().is_none() && self.retained != limits {
+            let applied = retention::apply(&self.site, &self.schedule, &repository, &limits).await;
+            if !matches!(applied, Ok(None)) {
+                self.retained.clone_from(&limits);
             }
-            let warning = applied
-                .err()
-                .map(|it| format!("old backups were not deleted: {it}"));
+            let warning =
+                applied.unwrap_or_else(|it| Some(format!("old backups were not deleted: {it}")));
             self.warning = warning.unwrap_or_default();
         }
+        // A cron expression's next time depends on the run that has just ended.
+        let paces = self.limits().await?.paces;
         // This write causes the next check, which creates the backup.
         self.schedule = edit_status(&self.schedules, &name, |it| {
             runs::add_due(&name, &mut it.status.items, &paces)
@@ -110,39 +119,110 @@ impl Worker {
         Ok(self.health(&paces).await?)
     }
 
-    /// Returns the repository and the paces, if the schedule may run.
-    async fn admit(&self, takes_over: bool) -> Result<(String, Vec<Pace>), Obstacle> {
-        let (site, schedule, spec) = (&self.site, &self.schedule, &self.schedule.spec);
-        let (namespace, name) = (namespace_of(schedule), schedule.name_any());
+    async fn limits(&self) -> Result<Limits, Error> {
+        let (namespace, spec) = (namespace_of(&self.schedule), &self.schedule.spec);
+        let paces = if spec.cron.is_empty() {
+            check_name("schedulePolicyName", &spec.schedule_policy_name)?;
+            policy_named(&self.site, &namespace, &spec.schedule_policy_name)
+                .await?
+                .1
+        } else if spec.schedule_policy_name.is_empty() {
+            let runs = self.schedule.status.items.get("Cron");
+            let last = runs.and_then(|it| it.last()?.creation_timestamp);
+            vec![timing::cron(&spec.cron, last, times::now())?]
+        } else {
+            return Err(Error::Refused(
+                "cron and schedulePolicyName are both set; remove one".to_owned(),
+            ));
+        };
+        let ttl = timing::ttl(spec)?;
+        Ok(Limits { paces, ttl })
+    }
+
+    /// Returns the repository and the limits, if the schedule may run.
+    async fn admit(&mut self, is_asked_to_take_over: bool) -> Result<(String, Limits), Obstacle> {
+        let (site, spec) = (&self.site, &self.schedule.spec);
+        let (namespace, name) = (namespace_of(&self.schedule), self.schedule.name_any());
         if spec.suspend {
             return Err(Obstacle::Phase(Phase::Paused, "it is suspended".to_owned()));
         }
         let validated = async {
             admission::check_spec(site, &namespace, &spec.template.spec)?;
-            check_name("schedulePolicyName", &spec.schedule_policy_name)?;
-            policy_named(site, &namespace, &spec.schedule_policy_name).await
+            self.limits().await
         };
-        let (_, paces) = validated.await.map_err(|error| match error.is_passing() {
+        let limits = validated.await.map_err(|error| match error.is_passing() {
             true => Obstacle::Error(error),
             false => Obstacle::Phase(Phase::FailedValidation, error.to_string()),
         })?;
-        admission::check_domain(site)?;
+        let failover = match moves::activity(site, &self.schedule).await? {
+            Activity::Active(failover) => failover,
+            Activity::Passive(why) => return Err(self.stand_by(why, &limits.paces).await),
+        };
         admission::check_restores(site, &namespace, &name).await?;
         let repository =
             location::open(site, &namespace, &spec.template.spec.backup_location).await?;
-        if takes_over {
-            sets::take_over(
-                site,
-                &repository,
-                &sets::name(&namespace, &name),
-                &names::owner(schedule),
-            )
-            .await?;
-            let text = "This cluster writes the schedule's backups now";
-            events::record(&site.cluster, schedule, Severity::Normal, "TakenOver", text).await;
+        let (schedule, set) = (&self.schedule, sets::name(&namespace, &name));
+        let failover = failover.filter(|it| marks::get(schedule, TAKEN_FOR) != Some(it));
+        let other = sets::other_writer(site, &repository, &set).await?;
+        let takes_over = match &other {
+            _ if is_asked_to_take_over || failover.is_some() => true,
+            Some(writer) => moves::has_failed_back(site, schedule, writer).await?,
+            None => false,
+        };
+        if !takes_over {
+            return other.map_or(Ok((repository, limits)), |it| {
+                Err(admission::collision(&it, &namespace, &name))
+            });
         }
-        admission::check_writer(site, &repository, &namespace, &name).await?;
-        Ok((repository, paces))
+        sets::take_over(site, &repository, &set, &names::owner(schedule)).await?;
+        let text = "This cluster writes the schedule's backups now";
+        events::record(&site.cluster, schedule, Severity::Normal, "TakenOver", text).await;
+        if let Some(failover) = failover {
+            edit(&self.schedules, &name, |it| {
+                marks::set(it, TAKEN_FOR, &failover)
+            })
+            .await?;
+        }
+        Ok((repository, limits))
+    }
+
+    /// While the application runs elsewhere, the repository shows whether anybody backs it up.
+    async fn stand_by(&mut self, why: String, paces: &[Pace]) -> Obstacle {
+        let (site, schedule) = (&self.site, &self.schedule);
+        let own = schedule
+            .status
+            .last_success()
+            .and_then(|it| it.finish_timestamp);
+        let mut since = own
+            .max(self.newest)
+            .or(schedule.creation_timestamp().map(|it| it.0));
+        if is_late(since.unwrap_or_default(), paces) {
+            let namespace = namespace_of(schedule);
+            let listed = async {
+                let location = &schedule.spec.template.spec.backup_location;
+                let repository = location::open(site, &namespace, location).await?;
+                stored::of_set(
+                    site,
+                    &repository,
+                    &sets::name(&namespace, &schedule.name_any()),
+                )
+                .await
+            };
+            // An inactive site may not reach the repository, and then knows of no backup.
+            let listed = listed.await.unwrap_or_default();
+            self.newest = listed
+                .iter()
+                .rfind(|it| !it.is_partial)
+                .map(stored::Stored::time);
+            since = since.max(self.newest);
+        }
+        match since.filter(|it| is_late(*it, paces)) {
+            Some(since) => Obstacle::Phase(
+                Phase::Late,
+                format!("{why}, and no other cluster is known to have backed it up since {since}"),
+            ),
+            None => Obstacle::Phase(Phase::Paused, why),
+        }
     }
 
     /// The run that is under way, with its policy type.
@@ -189,7 +269,7 @@ impl Worker {
             State::Failed => "failed",
             _ => return Ok(()),
         };
-        self.retained.clear();
+        self.retained = Limits::default();
         let text = format!(
             "Scheduled backup ({}) {ending} for namespace {}",
             run.name,
@@ -246,16 +326,7 @@ impl Worker {
             .and_then(|it| it.finish_timestamp)
             .or(created)
             .unwrap_or_default();
-        let gap = paces
-            .iter()
-            .map(|it| it.rhythm.gap_seconds())
-            .min()
-            .unwrap_or_default();
-        let overdue = times::now()
-            .duration_since(since)
-            .as_secs()
-            .saturating_sub(gap);
-        if overdue <= gap.clamp(GRACE_SECONDS_MIN, GRACE_SECONDS_MAX) {
+        if !is_late(since, paces) {
             return Ok((Phase::Enabled, self.warning.clone()));
         }
         let next = match self.unfinished() {

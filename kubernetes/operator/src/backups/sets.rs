@@ -3,12 +3,17 @@
 use crate::jobs;
 use crate::site::Site;
 use isthmus_api::{BackupSetQuery, TakeOverSet, WorkOwner, endpoints};
-use isthmus_resources::Error;
+use isthmus_resources::{Cluster, Error};
 use k8s_openapi::api::core::v1::Namespace;
 
 /// This Kubernetes cluster's name as a writer. Two of them may share one storage cluster.
 pub async fn writer(site: &Site) -> Result<String, Error> {
-    let namespace = site.cluster.all::<Namespace>().get("kube-system").await?;
+    writer_of(&site.cluster).await
+}
+
+/// The same for any cluster.
+pub async fn writer_of(cluster: &Cluster) -> Result<String, Error> {
+    let namespace = cluster.all::<Namespace>().get("kube-system").await?;
     Ok(format!(
         "Kubernetes cluster {}",
         namespace.metadata.uid.unwrap_or_default()

@@ -4,18 +4,21 @@ use super::{names, sets};
 use crate::site::{Site, namespace_of};
 use crate::{jobs, repositories};
 use isthmus_api::{Backup, BackupQuery, endpoints};
-use isthmus_resources::backup::Outcome;
+use isthmus_resources::backup::{Disposal, Outcome};
 use isthmus_resources::cluster::edit_status;
 use isthmus_resources::kind::Kind;
 use isthmus_resources::{ApplicationBackup, BackupLocation, Error, times};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A backup's labels have 16 KiB.
 const NAMESPACES_LISTED_MAX: usize = 100;
 /// A prune reads the metadata of all backups, so it frees a day's deletions at once.
 const PRUNE_AFTER: SignedDuration = SignedDuration::from_hours(24);
+
+/// The label of a [marker](super::retained): the ID of the backup that it retains.
+pub(super) const RETAINS: &str = "retains";
 
 /// An application backup in a repository.
 #[derive(Clone, Debug)]
@@ -40,10 +43,15 @@ pub struct Stored {
     pub objects: i64,
     /// When its ApplicationBackup began.
     pub triggered: Timestamp,
+    /// Whether the repository records the reclaim policy Retain for it.
+    pub is_retained: bool,
+    /// The IDs of the markers that do so.
+    markers: Vec<String>,
 }
 
 impl Stored {
-    fn read(backup: Backup) -> Option<Stored> {
+    fn read(backup: Backup, markers: &mut BTreeMap<String, Vec<String>>) -> Option<Stored> {
+        let markers = markers.remove(&backup.id).unwrap_or_default();
         let label = |key: &str| backup.labels.get(key).cloned();
         let set = backup.set.as_deref().and_then(|it| it.split_once('/'));
         Some(Stored {
@@ -59,8 +67,24 @@ impl Stored {
                 .collect(),
             objects: label("objects")?.parse().ok()?,
             triggered: label("triggered")?.parse().ok()?,
+            is_retained: !markers.is_empty() || label("retained").is_some_and(|it| it == "true"),
+            markers,
             backup,
         })
+    }
+
+    /// The names of its volumes.
+    pub fn volumes(&self) -> BTreeSet<&str> {
+        self.backup
+            .volumes
+            .iter()
+            .map(|it| it.name.as_str())
+            .collect()
+    }
+
+    /// The time whose state it holds.
+    pub fn time(&self) -> Timestamp {
+        Timestamp::from_second((self.backup.time_ms / 1000).cast_signed()).unwrap_or_default()
     }
 
     /// Whether this object wrote it.
@@ -95,6 +119,10 @@ pub(super) fn labels(
         ("namespaces", listed.join(",")),
         ("objects", backup.status.resource_count.to_string()),
         ("triggered", triggered.to_string()),
+        (
+            "retained",
+            (backup.spec.reclaim_policy == Disposal::Retain).to_string(),
+        ),
     ];
     labels.map(|(key, value)| (key.to_owned(), value)).into()
 }
@@ -102,7 +130,27 @@ pub(super) fn labels(
 /// A repository's application backups, oldest first. Those of one set are in the order of their writing, whatever the clocks said.
 pub async fn list(site: &Site, repository: &str) -> Result<Vec<Stored>, Error> {
     let all = repositories::backups(&site.storage, repository).await?;
-    Ok(in_order(all).into_iter().filter_map(Stored::read).collect())
+    let mut markers: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (id, marker) in all
+        .iter()
+        .filter_map(|it| Some((it.labels.get(RETAINS)?, it)))
+    {
+        markers
+            .entry(id.clone())
+            .or_default()
+            .push(marker.id.clone());
+    }
+    let all = in_order(all).into_iter();
+    Ok(all
+        .filter_map(|it| Stored::read(it, &mut markers))
+        .collect())
+}
+
+/// The same for one set.
+pub async fn of_set(site: &Site, repository: &str, set: &str) -> Result<Vec<Stored>, Error> {
+    let mut all = list(site, repository).await?;
+    all.retain(|it| it.backup.set.as_deref() == Some(set));
+    Ok(all)
 }
 
 fn in_order(mut by_time: Vec<Backup>) -> Vec<Backup> {
@@ -138,11 +186,13 @@ pub(super) async fn delete(
         writer: Some(sets::writer(site).await?),
         reason: owner.reason(),
     };
-    let begun = site
-        .storage
-        .call(endpoints::delete_backup(&stored.backup.id, &query).owned_by(&owner))
-        .await?;
-    jobs::finish(&site.storage, begun.job).await
+    for id in stored.markers.iter().chain([&stored.backup.id]) {
+        let begun = site
+            .storage
+            .call(endpoints::delete_backup(id, &query).owned_by(&owner));
+        jobs::finish(&site.storage, begun.await?.job).await?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use super::{location, names};
 use crate::site::{Site, namespace_of};
-use crate::workers::Complaint;
+use crate::workers::repeat;
 use crate::{repositories, snapshots};
 use isthmus_resources::cluster::list;
 use isthmus_resources::migration::MigrationStage;
@@ -14,17 +14,14 @@ use std::collections::BTreeSet;
 
 /// Never returns.
 pub async fn keep(site: &Site) {
-    let mut complaint = Complaint::default();
-    loop {
-        tokio::time::sleep(site.options.check_interval * 3).await;
-        let swept = async {
-            let own = names::own(site).await?;
-            sweep_snapshots(site, &own)
-                .await
-                .and(sweep_entries(site, &own).await)
-        };
-        complaint.note("cleaning up after application backups", swept.await);
-    }
+    let sweep = || async {
+        let own = names::own(site).await?;
+        sweep_snapshots(site, &own)
+            .await
+            .and(sweep_entries(site, &own).await)
+    };
+    let pause = site.options.check_interval * 3;
+    repeat("cleaning up after application backups", pause, sweep).await;
 }
 
 async fn sweep_snapshots(site: &Site, own: &str) -> Result<(), Error> {

@@ -2,10 +2,11 @@
 
 use super::stored::{self, Stored};
 use super::{location, mirrors, names};
+use crate::controller::{Next, Reconciler};
 use crate::events::{self, Severity};
 use crate::jobs;
 use crate::site::{Site, namespace_of};
-use crate::workers::{Complaint, Watched, subject};
+use crate::workers::subject;
 use isthmus_api::{JobState, PruneRepository, endpoints};
 use isthmus_resources::cluster::{edit_status, word};
 use isthmus_resources::location::LocationPhase;
@@ -13,22 +14,28 @@ use isthmus_resources::{BackupLocation, Error, times};
 use jiff::SignedDuration;
 use kube::ResourceExt;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 /// A prune fails while another cluster has a lock. This is no multiple of a usual pace.
 const PRUNE_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(3700);
 
-/// Looks after one location for as long as it exists.
-pub async fn keep(site: Arc<Site>, mut watched: Watched<BackupLocation>) {
-    let mut complaint = Complaint::default();
-    loop {
-        let location = watched.latest();
-        complaint.note(&subject(&location), check(&site, &location).await);
-        // Requests to a store cost money, so a changed status causes no check.
-        let next = Instant::now() + site.options.check_interval * 3;
-        while Instant::now() < next && watched.latest().location == location.location {
-            watched.changed_within(next - Instant::now()).await;
+/// Looks after one location.
+pub struct Worker(Arc<Site>);
+
+impl Worker {
+    pub const fn new(site: Arc<Site>, _: &BackupLocation) -> Worker {
+        Worker(site)
+    }
+}
+
+impl Reconciler for Worker {
+    type Object = BackupLocation;
+
+    async fn reconcile(&mut self, location: BackupLocation) -> Result<Next, Error> {
+        if let Err(error) = check(&self.0, &location).await {
+            tracing::warn!(subject = subject(&location), %error, "its status is not saved");
         }
+        // Requests to a store cost money, so neither a changed status nor an error causes a check.
+        Ok(Next::after(self.0.options.check_interval * 3))
     }
 }
 

@@ -1,18 +1,18 @@
 //! One ApplicationBackup, from its creation to its deletion.
 
 use super::stored::{self, Stored};
-use super::{admission, capture, deletion, location, names};
+use super::{admission, capture, deletion, location, names, retained};
+use crate::controller::{Finalizer, Next, Reconciler};
 use crate::events::{self, Severity, some_of};
 use crate::jobs;
 use crate::site::{Site, namespace_of};
-use crate::workers::{Complaint, LOOK_EVERY, RETRY_AFTER, Watched, subject};
+use crate::workers::{LOOK_EVERY, RETRY_AFTER};
 use isthmus_api::{Job, JobState, size};
-use isthmus_resources::backup::{Disposal, MIRROR_OF, Outcome};
-use isthmus_resources::cluster::{edit, word};
+use isthmus_resources::backup::{BackupStatus, Disposal, MIRROR_OF, Outcome};
+use isthmus_resources::cluster::word;
 use isthmus_resources::migration::MigrationStage as Stage;
 use isthmus_resources::{ApplicationBackup, Error, marks, times};
 use jiff::Timestamp;
-use kube::ResourceExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -23,119 +23,115 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Longer than the storage waits for another client's lock.
 const BLOCKED_MS_MAX: u64 = 3_600_000;
 
-/// Runs the backup, and then waits for its deletion.
-pub async fn keep(site: Arc<Site>, mut watched: Watched<ApplicationBackup>) {
-    let first = watched.latest();
-    let mut is_due = first.status.stage != Stage::Final && marks::get(&first, MIRROR_OF).is_none();
-    loop {
-        let mut backup = watched.latest();
-        if backup.metadata.deletion_timestamp.is_some() {
-            if has_finalizer(&backup) {
-                // `run` has left the rules, whatever the watch shows.
-                if !is_due && backup.status.stage.is_rule() {
-                    backup.status.stage = Stage::Volumes;
+/// Runs one backup, and deletes its data with it.
+pub struct Worker {
+    site: Arc<Site>,
+    /// The backup while it runs, with a status that may not be saved yet.
+    running: Option<ApplicationBackup>,
+    has_job: bool,
+    begun: Instant,
+    failing_since: Option<Instant>,
+    deleting_since: Option<Instant>,
+}
+
+impl Worker {
+    pub fn new(site: Arc<Site>, backup: &ApplicationBackup) -> Worker {
+        Worker {
+            site,
+            running: None,
+            has_job: backup.status.stage == Stage::Volumes,
+            begun: Instant::now(),
+            failing_since: None,
+            deleting_since: None,
+        }
+    }
+}
+
+impl Reconciler for Worker {
+    type Object = ApplicationBackup;
+
+    fn is_idle(&self, backup: &ApplicationBackup) -> bool {
+        backup.status.stage == Stage::Final
+            || marks::get(backup, MIRROR_OF).is_some()
+            || backup.metadata.deletion_timestamp.is_some()
+    }
+
+    fn finalizer(&self, backup: &ApplicationBackup) -> Option<Finalizer> {
+        let is_due = backup.status.stage != Stage::Final && marks::get(backup, MIRROR_OF).is_none();
+        Some(Finalizer {
+            name: FINALIZER,
+            is_wanted: is_due || backup.spec.reclaim_policy != Disposal::Retain,
+        })
+    }
+
+    async fn reconcile(&mut self, stored: ApplicationBackup) -> Result<Next, Error> {
+        let (site, backup) = (&self.site, self.running.get_or_insert(stored));
+        if backup.status.stage != Stage::Final {
+            let stepped = step(site, backup, &mut self.has_job).await;
+            let patience = match self.has_job {
+                true => site.options.sync_timeout,
+                false => PATIENCE,
+            };
+            let failing_since = self.failing_since.take().unwrap_or_else(Instant::now);
+            let outcome = match stepped {
+                Ok(Step::Written(stored)) => Ok(*stored),
+                Ok(Step::Running(text)) => {
+                    return show(
+                        site,
+                        backup,
+                        &text,
+                        (self.begun.elapsed() / 8).max(LOOK_EVERY),
+                    )
+                    .await;
                 }
-                deletion::finalize(&site, &mut backup).await;
-                set_finalizer(&site, &backup, false).await;
-            }
-            return;
+                Err(error) if error.is_passing() && failing_since.elapsed() < patience => {
+                    self.failing_since = Some(failing_since);
+                    let pause = (self.begun.elapsed() / 8).max(RETRY_AFTER);
+                    return show(site, backup, &format!("will try again: {error}"), pause).await;
+                }
+                Err(error) => Err(error),
+            };
+            // The sweeper retries this.
+            drop(capture::release(site, backup).await);
+            finish(site, backup, outcome).await;
         }
-        set_finalizer(
-            &site,
-            &backup,
-            is_due || backup.spec.reclaim_policy != Disposal::Retain,
-        )
-        .await;
-        match std::mem::take(&mut is_due) {
-            true => run(&site, backup, &mut watched).await,
-            false => watched.changed_within(site.options.sync_timeout).await,
+        capture::save(site, backup).await?;
+        let BackupStatus { status, reason, .. } = &backup.status;
+        let severity = Severity::unless(*status == Outcome::Successful);
+        events::record(&site.cluster, backup, severity, &word(status), reason).await;
+        Ok(Next::Done)
+    }
+
+    async fn finalize(&mut self, mut backup: ApplicationBackup) -> Result<Next, Error> {
+        if backup.metadata.deletion_timestamp.is_none() {
+            return retained::record(&self.site, &backup)
+                .await
+                .map(|()| Next::Done);
         }
+        // It has left the rules, even if that was not saved.
+        if let Some(running) = self
+            .running
+            .as_ref()
+            .filter(|_| backup.status.stage.is_rule())
+        {
+            backup.status.stage = running.status.stage;
+        }
+        let since = self.deleting_since.get_or_insert_with(Instant::now);
+        deletion::finalize(&self.site, &mut backup, since.elapsed()).await
     }
 }
 
-fn has_finalizer(backup: &ApplicationBackup) -> bool {
-    backup.finalizers().iter().any(|it| it == FINALIZER)
-}
-
-/// Retries until it is done, or the object's deletion ends this task.
-async fn set_finalizer(site: &Site, backup: &ApplicationBackup, is_wanted: bool) {
-    if has_finalizer(backup) == is_wanted {
-        return;
-    }
-    let api = site
-        .cluster
-        .within::<ApplicationBackup>(&namespace_of(backup));
-    let change = |it: &mut ApplicationBackup| {
-        if it.metadata.uid == backup.metadata.uid {
-            it.finalizers_mut().retain(|it| it != FINALIZER);
-            it.finalizers_mut()
-                .extend(is_wanted.then(|| FINALIZER.to_owned()));
-        }
-    };
-    let (name, mut complaint) = (backup.name_any(), Complaint::default());
-    while complaint
-        .note(&subject(backup), edit(&api, &name, change).await)
-        .is_none()
-    {
-        tokio::time::sleep(RETRY_AFTER).await;
-    }
-}
-
-/// Returns when the backup is final, or is being deleted.
-async fn run(
-    site: &Arc<Site>,
-    mut backup: ApplicationBackup,
-    watched: &mut Watched<ApplicationBackup>,
-) {
-    let (begun, mut failing_since, mut complaint) = (Instant::now(), None, Complaint::default());
-    let mut has_job = backup.status.stage == Stage::Volumes;
-    let outcome = loop {
-        let stepped = step(site, &mut backup, &mut has_job).await;
-        let patience = if has_job {
-            site.options.sync_timeout
-        } else {
-            PATIENCE
-        };
-        let (text, pause) = match stepped {
-            Ok(Step::Written(stored)) => break Ok(*stored),
-            Ok(Step::Running(text)) => {
-                failing_since = None;
-                (text, LOOK_EVERY)
-            }
-            Err(error)
-                if error.is_passing()
-                    && failing_since.get_or_insert_with(Instant::now).elapsed() < patience =>
-            {
-                (format!("will try again: {error}"), RETRY_AFTER)
-            }
-            Err(error) => break Err(error),
-        };
-        backup.status.status = Outcome::InProgress;
-        backup.status.reason = location::redacted(site, &namespace_of(&backup), &text).await;
-        complaint.note(&subject(&backup), capture::save(site, &backup).await);
-        tokio::time::sleep((begun.elapsed() / 8).clamp(pause, RETRY_AFTER * 5)).await;
-        if watched.latest().metadata.deletion_timestamp.is_some() {
-            return;
-        }
-    };
-    // The sweeper retries this.
-    complaint.note(&subject(&backup), capture::release(site, &backup).await);
-    finish(site, &mut backup, outcome).await;
-    while complaint
-        .note(&subject(&backup), capture::save(site, &backup).await)
-        .is_none()
-    {
-        tokio::time::sleep(RETRY_AFTER).await;
-    }
-    let severity = Severity::unless(backup.status.status == Outcome::Successful);
-    events::record(
-        &site.cluster,
-        &backup,
-        severity,
-        &word(backup.status.status),
-        &backup.status.reason,
-    )
-    .await;
+/// Saves what the backup waits for.
+async fn show(
+    site: &Site,
+    backup: &mut ApplicationBackup,
+    text: &str,
+    pause: Duration,
+) -> Result<Next, Error> {
+    backup.status.status = Outcome::InProgress;
+    backup.status.reason = location::redacted(site, &namespace_of(backup), text).await;
+    capture::save(site, backup).await?;
+    Ok(Next::after(pause.min(RETRY_AFTER * 5)))
 }
 
 enum Step {

@@ -4,6 +4,7 @@ use super::peers;
 use super::protection::{self, Pace};
 use crate::site::{Site, namespace_of};
 use crate::workers::subject;
+use isthmus_api::ProtectionRole::{HandedOver, Receiver, Relocating};
 use isthmus_api::{Protection, ProtectionPoint, ProtectionRequest, endpoints};
 use isthmus_applications::claims::{self, Claim};
 use isthmus_resources::cluster::edit_status;
@@ -12,8 +13,10 @@ use isthmus_resources::{Error, MigrationSchedule};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-/// As many as a protection's receiver keeps.
-const ARRIVED_MAX: usize = 24;
+/// A receiver keeps 24 points, and more by its keep rules or holds. A status must fit into one object.
+const ARRIVED_MAX: usize = 256;
+/// The same for an operator of 0.3 at the destination, which does not forget the points that its storage has dropped.
+const UNTENDED_MAX: usize = 24;
 /// The points that may still be on their way. They must not push out those that have arrived.
 const UNDER_WAY_MAX: usize = 4;
 
@@ -28,12 +31,53 @@ pub fn bare(point: &ProtectionPoint) -> Point {
 }
 
 /// Lists a new point, and forgets old ones. `arrived` is the number of the newest that the destination has.
-pub fn add(points: &mut Vec<Point>, point: Point, arrived: i64) {
+pub fn add(far: &mut FarStatus, point: Point, arrived: i64) {
+    let kept = if far.arrived.is_empty() {
+        UNTENDED_MAX
+    } else {
+        ARRIVED_MAX
+    };
+    let points = &mut far.points;
     points.retain(|it| it.number < point.number);
     points.push(point);
     let first_under_way = points.partition_point(|it| it.number <= arrived);
     points.drain(first_under_way..first_under_way.max(points.len().saturating_sub(UNDER_WAY_MAX)));
-    points.drain(..first_under_way.saturating_sub(ARRIVED_MAX));
+    points.drain(..first_under_way.saturating_sub(kept));
+}
+
+/// Forgets the listed points whose objects no stored point needs, except those that may be on their way.
+fn forget(listed: &mut Vec<Point>, stored: &[i64]) {
+    let numbers = Vec::from_iter(listed.iter().map(|it| it.number));
+    let needed = Vec::from_iter(
+        stored
+            .iter()
+            .filter_map(|own| numbers.iter().rfind(|it| *it <= own)),
+    );
+    listed.retain(|it| needed.contains(&&it.number) || stored.iter().all(|own| *own < it.number));
+}
+
+/// Brings the status up to date with the storage, and returns its protection.
+pub async fn observe(
+    site: &Site,
+    copy: &MigrationSchedule,
+    far: &mut FarStatus,
+) -> Result<Option<Protection>, Error> {
+    protection::check_own(copy, &far.protection)?;
+    let found = protection::find(site, &far.protection).await?;
+    far.source_is_unreachable = match &found {
+        Some(protection) => !peers::is_reached(site, protection.peer.as_ref()).await?,
+        None => false,
+    };
+    note(far, found.as_ref());
+    Ok(found)
+}
+
+fn note(far: &mut FarStatus, protection: Option<&Protection>) {
+    let stored = protection.iter().flat_map(|it| &it.points);
+    far.arrived = stored.map(|it| it.number.cast_signed()).collect();
+    far.usable = usable(far, protection, None).ok();
+    far.serves = protection.is_some_and(|it| it.serves);
+    far.has_all_writes = protection.is_some_and(|it| matches!(it.role, Relocating | HandedOver));
 }
 
 /// The point with this number, or else the newest whose objects were kept, among those that the storage has.
@@ -81,12 +125,7 @@ pub fn usable(
             .filter(|_| far.protection.is_empty() && number.is_none())
             .cloned(),
     };
-    point.ok_or_else(|| {
-        Error::Refused(match number {
-            Some(number) => format!("this cluster does not have point {number}; see `domain-ctl describe protection {}`", far.protection),
-            None => "no complete point has arrived, so there is nothing to start; see `domain-ctl get migrations` at the source".to_owned(),
-        })
-    })
+    point.ok_or_else(|| far.lacks(number))
 }
 
 /// The sorted names of the claims' volumes.
@@ -102,10 +141,10 @@ pub async fn tend(site: &Site, copy: &MigrationSchedule) -> Result<(), Error> {
     let Some(far) = &copy.status.far else {
         return Ok(());
     };
-    protection::check_own(copy, &far.protection)?;
-    let protection = protection::find(site, &far.protection).await?;
-    let source_is_unreachable = match &protection {
-        Some(protection) => !peers::is_reached(site, protection.peer.as_ref()).await?,
+    let mut seen = far.clone();
+    let protection = observe(site, copy, &mut seen).await?;
+    let is_earlier_gone = match &far.earlier {
+        Some(earlier) => protection::find(site, &earlier.protection).await?.is_none(),
         None => false,
     };
     let covered = match copy.status.failed_over.is_empty() {
@@ -128,12 +167,21 @@ pub async fn tend(site: &Site, copy: &MigrationSchedule) -> Result<(), Error> {
         .cluster
         .within::<MigrationSchedule>(&namespace_of(copy));
     edit_status(&api, &copy.name_any(), |it| {
-        if let Some(far) = &mut it.status.far {
-            far.usable = usable(far, protection.as_ref(), None).ok();
+        if let Some(far) = it
+            .status
+            .far
+            .as_mut()
+            .filter(|it| it.protection == seen.protection)
+        {
+            note(far, protection.as_ref());
+            if protection.as_ref().is_some_and(|it| it.role == Receiver) {
+                forget(&mut far.points, &far.arrived);
+            }
+            far.earlier.take_if(|_| is_earlier_gone);
             if wants_point {
                 far.cut_for.clone_from(&copy.status.action);
             }
-            far.source_is_unreachable = source_is_unreachable;
+            far.source_is_unreachable = seen.source_is_unreachable;
             far.covered = covered.as_ref().cloned().unwrap_or_default();
         }
     })
@@ -208,11 +256,26 @@ mod tests {
     }
 
     #[test]
+    fn objects_are_kept_as_long_as_a_stored_point_needs_them() {
+        let mut far = FarStatus::default();
+        for number in 1..=100 {
+            add(&mut far, listed(number * 2), number.cast_signed() * 2 - 2);
+            // A keep rule retains point 5, which has the objects of point 4.
+            far.arrived = vec![
+                5.min(number.cast_signed() * 2 - 2),
+                number.cast_signed() * 2 - 2,
+            ];
+            forget(&mut far.points, &far.arrived);
+        }
+        assert_eq!(far.points, [4, 198, 200].map(listed));
+    }
+
+    #[test]
     fn points_that_never_arrive_do_not_push_out_the_last_that_did() {
-        let mut points = Vec::new();
-        (1..=100).for_each(|number| add(&mut points, listed(number), 30));
+        let mut far = FarStatus::default();
+        (1..=100).for_each(|number| add(&mut far, listed(number), 30));
         assert_eq!(
-            Vec::from_iter(points.iter().map(|it| it.number)),
+            Vec::from_iter(far.points.iter().map(|it| it.number)),
             Vec::from_iter((7..=30).chain(97..=100))
         );
     }

@@ -7,16 +7,22 @@ use crate::site::{Site, namespace_of, static_copy};
 use isthmus_resources::cluster::{edit, list};
 use isthmus_resources::kind::Kind;
 use isthmus_resources::policy::Policy;
-use isthmus_resources::{
-    Cluster, ClusterPair, Error, MigrationSchedule, NamespacedSchedulePolicy, marks,
-};
-use kube::ResourceExt;
+use isthmus_resources::{ClusterPair, Error, MigrationSchedule, NamespacedSchedulePolicy, marks};
 use kube::api::PostParams;
-use kube::core::NamespaceResourceScope;
+use kube::{Api, Resource, ResourceExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt::Debug;
 
 const STANDING_BY: &str = "stands by until the applications fail over to this site";
 const ELSEWHERE: &str = "paused while the applications run at the synchronous pair's site, whose copy of this schedule protects them";
 pub const INACTIVE: &str = "paused while this site's cluster domain is inactive";
+
+/// Whether the schedule's last check has found its applications in another cluster.
+pub fn is_passive(schedule: &MigrationSchedule) -> bool {
+    let status = &schedule.status;
+    !status.failed_over.is_empty() || [STANDING_BY, ELSEWHERE].contains(&status.reason.as_str())
+}
 
 /// The schedule's pair, if that is asynchronous.
 pub async fn far_pair(
@@ -74,28 +80,20 @@ pub async fn renew(
     for near in synchronous(site, schedule).await? {
         let renewed = async {
             let there = site.destination(&near).await?;
+            let (namespace, followed) = (namespace_of(&near), near.name_any());
             let policy_name = isthmus_resources::times::name(&schedule.name_any(), "standby");
-            put(
-                &there,
-                &near,
-                &policy_name,
-                |it: &mut NamespacedSchedulePolicy| it.policy = policy.clone(),
-            )
-            .await?;
-            put(&there, &near, &pair.name_any(), |it: &mut ClusterPair| {
-                it.spec.config = pair.spec.config.clone();
-            })
-            .await?;
-            put(
-                &there,
-                &near,
-                &schedule.name_any(),
-                |it: &mut MigrationSchedule| {
-                    it.spec = schedule.spec.clone();
-                    it.spec.schedule_policy_name.clone_from(&policy_name);
-                },
-            )
-            .await
+            let blank = NamespacedSchedulePolicy::named(&policy_name);
+            let describe = |it: &mut NamespacedSchedulePolicy| it.policy = policy.clone();
+            put_own(&there.within(&namespace), blank, &followed, describe).await?;
+            let blank = ClusterPair::named(&pair.name_any());
+            let describe = |it: &mut ClusterPair| it.spec.config = pair.spec.config.clone();
+            put_own(&there.within(&namespace), blank, &followed, describe).await?;
+            let blank = MigrationSchedule::named(&schedule.name_any());
+            let describe = |it: &mut MigrationSchedule| {
+                it.spec = schedule.spec.clone();
+                it.spec.schedule_policy_name.clone_from(&policy_name);
+            };
+            put_own(&there.within(&namespace), blank, &followed, describe).await
         };
         let about = format!(
             "far protection would not follow a failover of MigrationSchedule {}",
@@ -133,31 +131,40 @@ async fn synchronous(
     Ok(found)
 }
 
-/// Creates or updates an object that follows `near`. One that somebody else made stays as it is.
-async fn put<K>(
-    cluster: &Cluster,
-    near: &MigrationSchedule,
-    name: &str,
+/// Creates or updates an object that follows a migration schedule. Returns false for one that somebody else made, which stays as it is.
+pub async fn put<K>(
+    api: &Api<K>,
+    mut blank: K,
+    followed: &str,
     describe: impl Fn(&mut K),
-) -> Result<(), Error>
+) -> Result<bool, Error>
 where
-    K: Kind<Scope = NamespaceResourceScope>,
+    K: Resource + Clone + PartialEq + Serialize + DeserializeOwned + Debug,
 {
-    let api = cluster.within::<K>(&namespace_of(near));
-    match api.get_opt(name).await? {
-        Some(found) if marks::get(&found, marks::FOLLOWS).is_some() => {
-            edit(&api, name, describe).await.map(drop)
-        }
-        Some(_) => Err(Error::Refused(format!(
-            "its destination has another {} named {name}; delete that",
-            K::kind(&())
-        ))),
+    let name = blank.name_any();
+    match api.get_opt(&name).await? {
+        Some(found) if marks::get(&found, marks::FOLLOWS).is_none() => return Ok(false),
+        Some(_) => edit(api, &name, describe).await?,
         None => {
-            let mut object = K::named(name);
-            marks::set(&mut object, marks::FOLLOWS, near.name_any());
-            describe(&mut object);
-            api.create(&PostParams::default(), &object).await?;
-            Ok(())
+            marks::set(&mut blank, marks::FOLLOWS, followed);
+            describe(&mut blank);
+            api.create(&PostParams::default(), &blank).await?
         }
+    };
+    Ok(true)
+}
+
+async fn put_own<K: Kind>(
+    api: &Api<K>,
+    blank: K,
+    followed: &str,
+    describe: impl Fn(&mut K),
+) -> Result<(), Error> {
+    let (kind, name) = (K::kind(&()), blank.name_any());
+    match put(api, blank, followed, describe).await? {
+        true => Ok(()),
+        false => Err(Error::Refused(format!(
+            "its destination has another {kind} named {name}; delete that"
+        ))),
     }
 }

@@ -7,7 +7,7 @@
 //! The objects are applied only afterwards, so the destination never has objects that are newer than its volumes.
 
 use super::{quiescing, save};
-use crate::far::{objects, peers, points, protection};
+use crate::far::{peers, points, protection};
 use crate::schedules;
 use crate::site::{Site, namespace_of, static_copy};
 use crate::workers::{LOOK_EVERY, subject};
@@ -15,6 +15,7 @@ use isthmus_api::{Protection, ProtectionRequest, endpoints};
 use isthmus_applications::Selection;
 use isthmus_applications::claims::Claim;
 use isthmus_applications::copy::{Capture, Direction, Route};
+use isthmus_applications::points::Store;
 use isthmus_resources::cluster::edit_status;
 use isthmus_resources::migration::{MigrationState, VolumeInfo};
 use isthmus_resources::schedule::Point;
@@ -68,7 +69,7 @@ pub async fn send(
             (found.name.clone(), total(&found))
         }
     };
-    let stored = objects::store(&route.to, &copy, &capture).await?;
+    let stored = Store::open(&route.to, &copy).await?.add(&capture).await?;
     note_volumes(migration, &claims, MigrationState::InProgress, "");
     save(site, migration).await?;
 
@@ -95,11 +96,9 @@ pub async fn send(
             return;
         }
         let far = it.status.far.get_or_insert_default();
-        if far.protection != name {
-            far.points.clear();
-        }
-        (far.protection, far.interval_seconds) = (name.clone(), interval_seconds);
-        points::add(&mut far.points, point.clone(), arrived);
+        far.switch_to(&name);
+        far.interval_seconds = interval_seconds;
+        points::add(far, point.clone(), arrived);
     })
     .await?;
 
@@ -120,6 +119,9 @@ pub async fn send(
             .filter(|far| far.points.contains(&point))
         {
             far.usable = Some(point.clone());
+            if far.arrived.last().is_some_and(|it| *it < point.number) {
+                far.arrived.push(point.number);
+            }
         }
     })
     .await?;

@@ -56,7 +56,7 @@ pub async fn choose(record: &Record<'_>, repository: &str, jobs: &[Job]) -> Resu
                 backups
                     .iter()
                     .rev()
-                    .map(|it| format!("{:.8} of {}", it.backup.id, time(it))),
+                    .map(|it| format!("{:.8} of {}", it.backup.id, it.time())),
             );
             format!(
                 "several backups {name}; set backupName to one of these IDs: {}",
@@ -65,11 +65,6 @@ pub async fn choose(record: &Record<'_>, repository: &str, jobs: &[Job]) -> Resu
         }
     };
     Err(Error::Refused(format!("BackupLocation {} has {why}", spec.backup_location)).into())
-}
-
-/// The time whose state a backup holds.
-pub fn time(stored: &Stored) -> jiff::Timestamp {
-    jiff::Timestamp::from_second((stored.backup.time_ms / 1000).cast_signed()).unwrap_or_default()
 }
 
 /// The ID of the ApplicationBackup of this name, if there is one.
@@ -129,7 +124,7 @@ fn latest(restore: &ApplicationRestore, mut backups: Vec<Stored>) -> Result<Stor
         .map(|it| format!(" of schedule {it:.260}"))
         .unwrap_or_default();
     let newest = newest.ok_or_else(|| refused(format!("no application backup{of}")))?;
-    if !has_last && Some(time(&newest)) < status.backup_timestamp {
+    if !has_last && Some(newest.time()) < status.backup_timestamp {
         return Err(refused(format!(
             "lost backup {}; to go back to an older one, set backupName to {}",
             status.backup_name, newest.name

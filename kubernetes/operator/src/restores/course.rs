@@ -13,9 +13,10 @@ use futures_util::FutureExt;
 use isthmus_api::{Job, JobState};
 use isthmus_applications::archive::Archive;
 use isthmus_applications::restore::{Owner, Plan, Request, release_volumes, undo_stop};
-use isthmus_resources::Error;
 use isthmus_resources::backup::Outcome;
 use isthmus_resources::migration::MigrationStage as Stage;
+use isthmus_resources::restore::CLEANUP_ALL_CONFIRMED;
+use isthmus_resources::{Error, marks, times};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -43,10 +44,15 @@ pub async fn attempt(record: &mut Record<'_>, memory: &mut Memory) -> Result<(),
         location::open(site, &namespace_of(&record.restore), &spec.backup_location).await?;
     let stored = choice::choose(record, &repository, &jobs).await?;
     let state = Some((stored.backup.id.clone(), record.restore.metadata.generation));
-    if record.restore.status.status == Outcome::Enabled && memory.synced == state {
+    let archive = load(record, &stored, memory).await?;
+    // Tokens expire when no new backup comes, too.
+    let expired_tokens = archive.expired_tokens(times::now());
+    if record.restore.status.status == Outcome::Enabled
+        && memory.synced == state
+        && expired_tokens.is_empty()
+    {
         return Ok(());
     }
-    let archive = load(record, &stored, memory).await?;
     let owner = owner(record, &stored, &archive);
     let request = Request {
         cluster: &site.cluster,
@@ -56,14 +62,26 @@ pub async fn attempt(record: &mut Record<'_>, memory: &mut Memory) -> Result<(),
         driver: &site.options.driver_name,
         tenant: tenant.as_deref(),
         is_passive: record.is_passive(),
+        may_clean_all: marks::is_set(&record.restore, CLEANUP_ALL_CONFIRMED),
     };
     let plan = Plan::make(request).boxed().await?;
     if !record.restore.status.applied {
+        // The application's own webhook may be down. It is relaxed before the second rehearsal.
+        match plan.rehearse().boxed().await {
+            Err(error) if error.is_passing() && !spec.dry_run => {}
+            rehearsed => rehearsed?,
+        }
         check_set(record, &stored, &plan, &jobs).await?;
         write(record, &stored, &plan, &jobs, memory).boxed().await?;
     }
     let mut shortfalls = report::shortfalls(&record.restore.status, &archive);
-    let summary = report::summary(&record.restore.status);
+    let mut summary = report::summary(&record.restore.status);
+    if plan.has_activation_data && (request.is_passive || spec.dry_run) {
+        shortfalls.extend(expired_tokens);
+    } else if plan.has_activation_data && !expired_tokens.is_empty() {
+        // A partial activation would stop this hub's backups.
+        summary += &format!("; {}", some_of(&expired_tokens));
+    }
     let (text, outcomes) = if spec.dry_run {
         let set = set_of(record, &stored).filter(|_| takes_over(record, &plan));
         let takeover = set
@@ -264,6 +282,7 @@ async fn write(
         }
         volumes::fill(record, &stored.backup, &plan.volumes, jobs).await?;
         stop(record, plan, memory).await?;
+        plan.rehearse().boxed().await?;
         record.restore.status.committed = !record.is_passive();
         let status = &mut record.restore.status;
         status.stage = Stage::Applications;
@@ -275,7 +294,7 @@ async fn write(
     }
     let objects = plan.write().await?;
     let status = &mut record.restore.status;
-    status.backup_timestamp = Some(choice::time(stored));
+    status.backup_timestamp = Some(stored.time());
     report::volumes(status, &stored.backup, &plan.volumes, &objects);
     report::objects(status, objects);
     Ok(())

@@ -93,8 +93,16 @@ pub fn summary(status: &RestoreStatus) -> String {
         .iter()
         .filter(|it| it.status == Outcome::Successful)
         .count();
+    let untouched = status
+        .resources
+        .iter()
+        .filter(|it| it.status == Outcome::Initial);
+    let untouched = match untouched.count() {
+        0 => String::new(),
+        count => format!(" ({count} more objects were left alone; see status.resources)"),
+    };
     format!(
-        "{} of {} objects and {volumes} of {} volumes of backup {}",
+        "{} of {} objects and {volumes} of {} volumes of backup {}{untouched}",
         status.restored_resource_count,
         status.resource_count,
         status.volumes.len(),

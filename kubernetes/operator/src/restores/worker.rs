@@ -3,72 +3,49 @@
 use super::course::{self, Memory};
 use super::record::{Halt, Record};
 use crate::backups::location;
+use crate::controller::{Finalizer, Next, Reconciler};
 use crate::events::{self, Severity};
 use crate::site::{Site, namespace_of};
-use crate::workers::{Complaint, LOOK_EVERY, RETRY_AFTER, Watched, subject};
+use crate::workers::{LOOK_EVERY, RETRY_AFTER};
 use futures_util::FutureExt;
 use isthmus_resources::backup::Outcome;
-use isthmus_resources::cluster::{edit, word};
+use isthmus_resources::cluster::word;
 use isthmus_resources::migration::MigrationStage as Stage;
 use isthmus_resources::{ApplicationRestore, Error, times};
-use kube::ResourceExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const FINALIZER: &str = "isthmus.dev/restore";
 const SYNC_SECONDS_MAX: u64 = 30 * 86_400;
 
-/// Runs until the restore has ended.
-pub async fn run(site: Arc<Site>, mut watched: Watched<ApplicationRestore>) {
-    let (mut worker, mut complaint) = (Worker::default(), Complaint::default());
-    loop {
-        let mut record = Record {
-            site: &site,
-            restore: watched.latest(),
-        };
-        let turn = worker.turn(&mut record).boxed().await;
-        let Some(pause) = complaint
-            .note(&subject(&record.restore), turn)
-            .unwrap_or(Some(RETRY_AFTER))
-        else {
-            return;
-        };
-        // An edit of the spec or a deletion raises the generation; our own status does not.
-        let begun = Instant::now();
-        while begun.elapsed() < pause
-            && watched.latest().metadata.generation <= record.restore.metadata.generation
-        {
-            watched
-                .changed_within(pause.saturating_sub(begun.elapsed()))
-                .await;
-        }
-    }
-}
-
-#[derive(Default)]
-struct Worker {
+/// Looks after one restore.
+pub struct Worker {
+    site: Arc<Site>,
     memory: Memory,
     failing_since: Option<Instant>,
     releasing_since: Option<Instant>,
 }
 
-impl Worker {
-    /// Returns the pause before the next turn; none after the last.
-    async fn turn(&mut self, record: &mut Record<'_>) -> Result<Option<Duration>, Error> {
-        // The watch may not have shown our last status yet.
-        let newest = record.api().get_opt(&record.restore.name_any()).await?;
-        let Some(newest) = newest.filter(|it| it.uid() == record.restore.uid()) else {
-            return Ok(None);
-        };
-        record.restore = newest;
-        let before = record.restore.status.clone();
-        if before.stage == Stage::Final || record.restore.metadata.deletion_timestamp.is_some() {
-            return self.release(record).await;
-        }
-        if !record.restore.spec.dry_run && !is_held(record) {
-            hold(record, true).await?;
-        }
-        let pause = self.advance(record).await;
+impl Reconciler for Worker {
+    type Object = ApplicationRestore;
+
+    fn is_idle(&self, restore: &ApplicationRestore) -> bool {
+        restore.status.stage == Stage::Final || restore.metadata.deletion_timestamp.is_some()
+    }
+
+    fn finalizer(&self, restore: &ApplicationRestore) -> Option<Finalizer> {
+        // A restore that has begun is tidied up, even if its spec now says dryRun.
+        let writes = !restore.spec.dry_run || Finalizer::is_on(FINALIZER, restore);
+        Some(Finalizer {
+            name: FINALIZER,
+            is_wanted: writes && restore.status.stage != Stage::Final,
+        })
+    }
+
+    async fn reconcile(&mut self, restore: ApplicationRestore) -> Result<Next, Error> {
+        let (site, before) = (&Arc::clone(&self.site), restore.status.status);
+        let record = &mut Record { site, restore };
+        let pause = self.advance(record).boxed().await;
         let status = &mut record.restore.status;
         if matches!(
             status.status,
@@ -78,7 +55,7 @@ impl Worker {
         }
         record.save().await?;
         let status = &record.restore.status;
-        if status.status != Outcome::InProgress && status.status != before.status {
+        if status.status != Outcome::InProgress && status.status != before {
             let severity = Severity::unless(matches!(
                 status.status,
                 Outcome::Successful | Outcome::Enabled
@@ -92,11 +69,44 @@ impl Worker {
             )
             .await;
         }
-        Ok(Some(if status.stage == Stage::Final {
-            Duration::ZERO
-        } else {
-            pause
-        }))
+        Ok(match status.stage {
+            Stage::Final => Next::NOW,
+            _ => Next::after(pause),
+        })
+    }
+
+    /// A storage cluster that is gone must not keep a namespace from being deleted, so this gives up in the end.
+    async fn finalize(&mut self, restore: ApplicationRestore) -> Result<Next, Error> {
+        let (site, since) = (
+            &*self.site,
+            self.releasing_since.get_or_insert_with(Instant::now),
+        );
+        let (record, is_late) = (
+            Record { site, restore },
+            since.elapsed() > site.options.stop_timeout,
+        );
+        match course::release(&record).await {
+            Ok(()) => {}
+            Err(Halt::Failed(error)) if !is_late => return Err(error),
+            Err(_) if !is_late => return Ok(Next::after(RETRY_AFTER)),
+            Err(_) => {
+                let text = "the restore could not be cleaned up; look for stopped workloads, and for unused volumes named restore-*";
+                let (cluster, restore) = (&site.cluster, &record.restore);
+                events::record(cluster, restore, Severity::Warning, "Leftovers", text).await;
+            }
+        }
+        Ok(Next::Done)
+    }
+}
+
+impl Worker {
+    pub fn new(site: Arc<Site>, _: &ApplicationRestore) -> Worker {
+        Worker {
+            site,
+            memory: Memory::default(),
+            failing_since: None,
+            releasing_since: None,
+        }
     }
 
     /// Makes one attempt, and returns the pause before the next.
@@ -142,35 +152,6 @@ impl Worker {
         (record.restore.status.status, record.restore.status.reason) = (outcome, reason);
         pause
     }
-
-    /// A storage cluster that is gone must not keep a namespace from being deleted, so this gives up in the end.
-    async fn release(&mut self, record: &Record<'_>) -> Result<Option<Duration>, Error> {
-        if !is_held(record) {
-            return Ok(None);
-        }
-        let is_late = self
-            .releasing_since
-            .get_or_insert_with(Instant::now)
-            .elapsed()
-            > record.site.options.stop_timeout;
-        match course::release(record).await {
-            Ok(()) => {}
-            Err(Halt::Failed(error)) if !is_late => return Err(error),
-            Err(_) if !is_late => return Ok(Some(RETRY_AFTER)),
-            Err(_) => {
-                let text = "the restore could not be cleaned up; look for stopped workloads, and for unused volumes named restore-*";
-                events::record(
-                    &record.site.cluster,
-                    &record.restore,
-                    Severity::Warning,
-                    "Leftovers",
-                    text,
-                )
-                .await;
-            }
-        }
-        hold(record, false).await.map(|()| None)
-    }
 }
 
 fn sync_interval(record: &Record<'_>) -> Result<Duration, Error> {
@@ -182,19 +163,4 @@ fn sync_interval(record: &Record<'_>) -> Result<Duration, Error> {
             "restoreSyncInterval '{text:.40}' is not valid; use 1s to 30d, such as 5m"
         ))),
     }
-}
-
-fn is_held(record: &Record<'_>) -> bool {
-    record.restore.finalizers().iter().any(|it| it == FINALIZER)
-}
-
-async fn hold(record: &Record<'_>, is_held: bool) -> Result<(), Error> {
-    let change = |it: &mut ApplicationRestore| {
-        it.finalizers_mut().retain(|name| name != FINALIZER);
-        it.finalizers_mut()
-            .extend(is_held.then(|| FINALIZER.to_owned()));
-    };
-    edit(&record.api(), &record.restore.name_any(), change)
-        .await
-        .map(drop)
 }

@@ -10,10 +10,26 @@ use isthmus_resources::migration::{MigrationStage, MigrationState};
 use isthmus_resources::policy::Pace;
 use isthmus_resources::schedule::Run;
 use isthmus_resources::{Error, Migration, MigrationSchedule, marks, times};
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use kube::api::{DeleteParams, PostParams};
 use kube::{Resource, ResourceExt};
 use std::collections::BTreeMap;
+
+/// A run is late when it is overdue by the policy's interval, within these bounds.
+const GRACE_SECONDS_MIN: i64 = 300;
+const GRACE_SECONDS_MAX: i64 = 3600;
+
+/// Whether another run should have succeeded since this time.
+pub fn is_late(since: Timestamp, paces: &[Pace]) -> bool {
+    let gaps = paces.iter().map(|it| it.rhythm.gap_seconds());
+    let gap = gaps.min().unwrap_or_default();
+    let overdue = times::now()
+        .duration_since(since)
+        .as_secs()
+        .saturating_sub(gap);
+    overdue > gap.clamp(GRACE_SECONDS_MIN, GRACE_SECONDS_MAX)
+}
 
 /// Whether a run has not ended.
 pub fn is_busy(schedule: &MigrationSchedule) -> bool {

@@ -3,8 +3,8 @@
 use super::object::Replication;
 use super::step::Shared;
 use super::{images, sweeper, worker};
+use crate::controller;
 use crate::site::Site;
-use crate::workers;
 use kube::Resource;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -36,8 +36,9 @@ async fn keep_kind<const IS_SOURCE: bool>(shared: &Arc<Shared>) {
         &Replication::<IS_SOURCE>::plural(&()),
     )
     .await;
-    let work = |watched| worker::keep::<IS_SOURCE>(Arc::clone(shared), watched);
-    workers::keep(shared.site.cluster.all(), work).await;
+    let own = Arc::clone(shared);
+    let new = move |_: &_| worker::Worker::<IS_SOURCE>::new(Arc::clone(&own));
+    controller::run(&shared.site.cluster, None, new).await;
 }
 
 /// Most clusters never get these kinds, so this logs nothing. The other controllers report an API server that does not answer.

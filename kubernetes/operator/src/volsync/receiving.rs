@@ -53,7 +53,7 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
             return Err(Halt::Waiting(nothing + &problems));
         }
         let point = choice.among(&protection.points, "point", |it| it.at_ms)?;
-        if run.trigger == Trigger::Continuous
+        if matches!(run.trigger, Trigger::Continuous)
             && step.noted(SNAPSHOT).as_ref() == Some(&point.snapshot)
         {
             return Err(Halt::Waiting(format!(

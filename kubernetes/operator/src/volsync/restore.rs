@@ -41,7 +41,9 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
             series,
             choice,
         )?;
-        if run.trigger == Trigger::Continuous && step.noted(BACKUP).as_ref() == Some(&backup.id) {
+        if matches!(run.trigger, Trigger::Continuous)
+            && step.noted(BACKUP).as_ref() == Some(&backup.id)
+        {
             return Err(Halt::Waiting(
                 "the repository has no newer backup".to_owned(),
             ));

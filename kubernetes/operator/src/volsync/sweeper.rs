@@ -4,7 +4,7 @@ use super::images::{self, DESTINATION, PROTECTION};
 use super::snapshots;
 use super::step::Shared;
 use crate::storage::Storage;
-use crate::workers::Complaint;
+use crate::workers::repeat;
 use isthmus_api::endpoints;
 use isthmus_resources::Error;
 use kube::ResourceExt;
@@ -13,11 +13,8 @@ use std::collections::BTreeSet;
 
 /// Never returns.
 pub async fn keep(shared: &Shared) {
-    let mut complaint = Complaint::default();
-    loop {
-        complaint.note("deleted VolSync images", sweep(shared).await);
-        tokio::time::sleep(shared.site.options.check_interval).await;
-    }
+    let pause = shared.site.options.check_interval;
+    repeat("deleted VolSync images", pause, || sweep(shared)).await;
 }
 
 async fn sweep(shared: &Shared) -> Result<(), Error> {

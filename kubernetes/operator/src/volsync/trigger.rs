@@ -1,22 +1,20 @@
 //! When a sync is due.
 
-use super::cron::Cron;
 use super::object::{self, Status, TriggerSpec};
+use crate::backups::timing;
+use isthmus_notation::cron::Expression;
 use isthmus_resources::Error;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::time::Duration;
 
-/// Scheduled times among which the longest gap is looked for.
-const GAPS_SEEN: usize = 64;
-
 /// What begins a sync.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum Trigger {
     /// One sync for each new value.
     Manual(String),
     /// One at once, and then one at the first scheduled time after each.
-    Schedule(Cron),
+    Schedule(Box<Expression>),
     /// One after the other.
     Continuous,
 }
@@ -30,8 +28,8 @@ impl Trigger {
         if spec.schedule.is_empty() {
             return Ok(Trigger::Continuous);
         }
-        let cron = Cron::parse(&spec.schedule);
-        let cron = cron.filter(|it| it.next_after(now, &TimeZone::system()).is_some());
+        let cron = timing::parse(&spec.schedule).map(Box::new);
+        let cron = cron.filter(|it| it.next_after(now.to_zoned(TimeZone::system())).is_some());
         cron.map(Trigger::Schedule).ok_or_else(|| {
             Error::Refused(format!(
                 "the schedule '{:.100}' matches no time; write minute, hour, day, month and weekday (0 to 6), such as '30 2 * * 1-5'",
@@ -44,7 +42,10 @@ impl Trigger {
     pub fn next(&self, status: &Status) -> Option<Timestamp> {
         let last = object::time(status.last_sync_time.as_deref())?;
         match self {
-            Trigger::Schedule(cron) => cron.next_after(last, &TimeZone::system()),
+            Trigger::Schedule(cron) => Some(
+                cron.next_after(last.to_zoned(TimeZone::system()))?
+                    .timestamp(),
+            ),
             Trigger::Manual(_) | Trigger::Continuous => None,
         }
     }
@@ -70,11 +71,10 @@ impl Trigger {
         let Trigger::Schedule(cron) = self else {
             return None;
         };
-        let zone = TimeZone::system();
-        let next = |it: &Timestamp| cron.next_after(*it, &zone);
-        let times = Vec::from_iter(std::iter::successors(next(&now), next).take(GAPS_SEEN));
-        let gaps = times.windows(2).map(|it| it[0].duration_until(it[1]));
-        gaps.max().map(|it| it.unsigned_abs())
+        Some(
+            cron.gap_max(now.to_zoned(TimeZone::system()))?
+                .unsigned_abs(),
+        )
     }
 }
 

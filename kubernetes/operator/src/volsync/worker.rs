@@ -4,17 +4,16 @@ use super::object::{self, MoverStatus, Provider, Replication, State};
 use super::step::{Halt, Run, Shared, Step, Synced};
 use super::trigger::Trigger;
 use super::{backup, images, jobs, names, receiving, repository, restore, sending};
+use crate::controller::{Finalizer, Next, Reconciler};
 use crate::events::{self, Severity};
 use crate::site::namespace_of;
-use crate::workers::{Complaint, LOOK_EVERY, RETRY_AFTER, Watched, subject};
+use crate::workers::{LOOK_EVERY, RETRY_AFTER};
 use isthmus_api::endpoints;
 use isthmus_resources::{Error, cluster, times};
-use kube::api::{Patch, PatchParams};
-use kube::{Api, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 
 const FINALIZER: &str = "isthmus.dev/volsync";
 /// The value of the manual trigger when the sync began. A later value gets a sync of its own.
@@ -26,60 +25,13 @@ const WAITING_FOR: &str = "waitingFor";
 const RETRY_INTERVALS_MAX: u32 = 6;
 const MESSAGE_CHARACTERS_MAX: usize = 1000;
 
-/// Looks after the object until it is gone. One of another provider causes no request.
-pub async fn keep<const IS_SOURCE: bool>(
+/// Looks after one object. One of another provider causes no request.
+pub struct Worker<const IS_SOURCE: bool> {
     shared: Arc<Shared>,
-    mut watched: Watched<Replication<IS_SOURCE>>,
-) {
-    let mut worker = Worker {
-        api: shared.site.cluster.within(&namespace_of(&watched.latest())),
-        shared: &shared,
-        is_clean: false,
-        wait: (String::new(), Duration::ZERO),
-        retry: Duration::ZERO,
-    };
-    let (mut complaint, interval) = (Complaint::default(), shared.site.options.check_interval);
-    let mut warned = None;
-    loop {
-        let seen = watched.latest();
-        let wishes = |it: &Replication<IS_SOURCE>| {
-            (
-                it.metadata.generation,
-                it.metadata.deletion_timestamp.is_some(),
-            )
-        };
-        if let (Some(_), Some(method)) = (seen.spec.provider(), seen.spec.built_in_method())
-            && warned.replace(method) != Some(method)
-        {
-            let text = format!("spec.external is ignored while spec.{method} is set; remove one");
-            events::record(
-                &shared.site.cluster,
-                &seen,
-                Severity::Warning,
-                "TransferFailed",
-                &text,
-            )
-            .await;
-        }
-        let pause = match provider(&seen).is_some() || has_finalizer(&seen) {
-            true => complaint
-                .note(&subject(&seen), worker.reconcile(&seen).await)
-                .unwrap_or(RETRY_AFTER),
-            false => interval,
-        };
-        // The worker's own writes must not cut the pause short.
-        let end = Instant::now() + pause;
-        while Instant::now() < end && wishes(&watched.latest()) == wishes(&seen) {
-            watched
-                .changed_within(end.saturating_duration_since(Instant::now()))
-                .await;
-        }
-    }
-}
-
-struct Worker<'a, const IS_SOURCE: bool> {
-    shared: &'a Shared,
-    api: Api<Replication<IS_SOURCE>>,
+    /// Whether the storage has shown that it runs jobs. One that has none yet could never confirm the clean-up.
+    has_jobs: bool,
+    /// The built-in method that the last warning was about.
+    warned: Option<&'static str>,
     /// Whether the last sync's leftovers in the storage are known to be gone.
     is_clean: bool,
     /// What it last waited for, and the pause after that. The pause doubles while the cause stays the same.
@@ -88,60 +40,83 @@ struct Worker<'a, const IS_SOURCE: bool> {
     retry: Duration,
 }
 
-impl<const IS_SOURCE: bool> Worker<'_, IS_SOURCE> {
-    /// Takes one step and saves the status. Returns the time until the next one.
-    async fn reconcile(&mut self, seen: &Replication<IS_SOURCE>) -> Result<Duration, Error> {
-        let (site, name) = (&*self.shared.site, seen.name_any());
-        // The watch may not have the last status yet.
-        let object = self.api.get_opt(&name).await?;
-        let Some(object) = object.filter(|it| it.uid() == seen.uid()) else {
-            return Ok(RETRY_AFTER);
-        };
-        let now = times::now();
-        let mut step = Step {
-            shared: self.shared,
-            site,
-            namespace: namespace_of(&object),
-            owner: object.owner_ref(&()).unwrap_or_default(),
-            created: object.creation_timestamp().map_or(now, |it| it.0),
-            spec: &object.spec,
-            status: object.status.clone(),
-            now,
-            secrets: Vec::new(),
-        };
-        step.forget(WAITING_FOR);
-        let outcome = match provider(&object) {
-            Some(provider) => self.advance(&mut step, &object, provider).await,
-            None if !has_finalizer(&object) => return Ok(RETRY_AFTER),
+impl<const IS_SOURCE: bool> Reconciler for Worker<IS_SOURCE> {
+    type Object = Replication<IS_SOURCE>;
+
+    fn is_idle(&self, object: &Self::Object) -> bool {
+        object.spec.provider().is_none() && !has_finalizer(object)
+    }
+
+    fn finalizer(&self, object: &Self::Object) -> Option<Finalizer> {
+        let is_wanted = match has_finalizer(object) {
             // A slip of the pen must not end the protection or delete the images.
-            None if object.metadata.deletion_timestamp.is_none()
-                && object.spec.external.provider.starts_with("isthmus.dev/") =>
-            {
-                match object.spec.built_in_method() {
-                    Some(_) => return Ok(RETRY_AFTER),
-                    None => Err(Halt::refused(
-                        "the provider must be isthmus.dev/peer or isthmus.dev/restic".to_owned(),
-                    )),
-                }
-            }
-            None => match self.end(&step).await {
-                Ok(()) => {
-                    return self
-                        .set_finalizer(&object, false)
-                        .await
-                        .map(|()| RETRY_AFTER);
-                }
-                // The status belongs to the object's new provider.
-                Err(Halt::Failed(error)) if object.metadata.deletion_timestamp.is_none() => {
-                    return Err(error);
-                }
-                Err(_) if object.metadata.deletion_timestamp.is_none() => return Ok(RETRY_AFTER),
-                Err(halt) => {
-                    step.status.show(&State::CleaningUp, now);
-                    Err(halt)
-                }
-            },
+            true => object.spec.external.provider.starts_with("isthmus.dev/"),
+            false => self.has_jobs && provider(object).is_some(),
         };
+        Some(Finalizer {
+            name: FINALIZER,
+            is_wanted,
+        })
+    }
+
+    async fn reconcile(&mut self, object: Self::Object) -> Result<Next, Error> {
+        let shared = Arc::clone(&self.shared);
+        let (site, mut step) = (&shared.site, begin(&shared, &object));
+        let outcome = match (provider(&object), object.spec.built_in_method()) {
+            (Some(provider), _) => self.advance(&mut step, &object, provider).await,
+            _ if object.metadata.deletion_timestamp.is_some() => return Ok(Next::Done),
+            (None, Some(method)) => {
+                if self.warned.replace(method) != Some(method) {
+                    let text =
+                        format!("spec.external is ignored while spec.{method} is set; remove one");
+                    let cluster = &site.cluster;
+                    events::record(cluster, &object, Severity::Warning, "TransferFailed", &text)
+                        .await;
+                }
+                return Ok(Next::after(site.options.check_interval));
+            }
+            (None, None) => Err(Halt::refused(
+                "the provider must be isthmus.dev/peer or isthmus.dev/restic".to_owned(),
+            )),
+        };
+        self.save(step, &object, outcome).await
+    }
+
+    async fn finalize(&mut self, object: Self::Object) -> Result<Next, Error> {
+        let shared = Arc::clone(&self.shared);
+        let mut step = begin(&shared, &object);
+        match (self.end(&step).await, &object.metadata.deletion_timestamp) {
+            (Ok(()), _) => Ok(Next::Done),
+            // The status belongs to the object's new provider.
+            (Err(Halt::Failed(error)), None) => Err(error),
+            (Err(_), None) => Ok(Next::after(RETRY_AFTER)),
+            (Err(halt), Some(_)) => {
+                step.status.show(&State::CleaningUp, step.now);
+                self.save(step, &object, Err(halt)).await
+            }
+        }
+    }
+}
+
+impl<const IS_SOURCE: bool> Worker<IS_SOURCE> {
+    pub const fn new(shared: Arc<Shared>) -> Self {
+        Worker {
+            shared,
+            has_jobs: false,
+            warned: None,
+            is_clean: false,
+            wait: (String::new(), Duration::ZERO),
+            retry: Duration::ZERO,
+        }
+    }
+
+    /// Saves the step's status, and returns when the next one is due.
+    async fn save(
+        &mut self,
+        mut step: Step<'_>,
+        object: &Replication<IS_SOURCE>,
+        outcome: Result<Duration, Halt>,
+    ) -> Result<Next, Error> {
         let pause = self.settle(&mut step, outcome);
         if step.status != object.status {
             let save = |it: &mut Replication<IS_SOURCE>| {
@@ -149,10 +124,11 @@ impl<const IS_SOURCE: bool> Worker<'_, IS_SOURCE> {
                     it.status = step.status.clone();
                 }
             };
-            cluster::edit_status(&self.api, &name, save).await?;
-            announce(&step, &object).await;
+            let api = step.site.cluster.within(&step.namespace);
+            cluster::edit_status(&api, &object.name_any(), save).await?;
+            announce(&step, object).await;
         }
-        Ok(pause)
+        Ok(Next::after(pause))
     }
 
     async fn advance(
@@ -163,9 +139,9 @@ impl<const IS_SOURCE: bool> Worker<'_, IS_SOURCE> {
     ) -> Result<Duration, Halt> {
         let interval = step.site.options.check_interval;
         if !has_finalizer(object) {
-            // A storage cluster that has no jobs yet could never confirm the clean-up.
             step.site.storage.call(endpoints::list_jobs()).await?;
-            self.set_finalizer(object, true).await?;
+            self.has_jobs = true;
+            return Ok(Duration::ZERO);
         }
         let trigger = Trigger::read(&step.spec.trigger, step.now)?;
         step.status.next_sync_time = trigger.next(&step.status).map(|it| it.to_string());
@@ -289,26 +265,26 @@ impl<const IS_SOURCE: bool> Worker<'_, IS_SOURCE> {
             }
         }
     }
+}
 
-    async fn set_finalizer(
-        &self,
-        object: &Replication<IS_SOURCE>,
-        is_set: bool,
-    ) -> Result<(), Error> {
-        let mut finalizers = object.finalizers().to_vec();
-        finalizers.retain(|it| it != FINALIZER);
-        finalizers.extend(is_set.then(|| FINALIZER.to_owned()));
-        let version = object.resource_version();
-        let patch = json!({"metadata": {"resourceVersion": version, "finalizers": finalizers}});
-        self.api
-            .patch(
-                &object.name_any(),
-                &PatchParams::default(),
-                &Patch::Merge(patch),
-            )
-            .await?;
-        Ok(())
-    }
+fn begin<'a, const IS_SOURCE: bool>(
+    shared: &'a Shared,
+    object: &'a Replication<IS_SOURCE>,
+) -> Step<'a> {
+    let now = times::now();
+    let mut step = Step {
+        shared,
+        site: &shared.site,
+        namespace: namespace_of(object),
+        owner: object.owner_ref(&()).unwrap_or_default(),
+        created: object.creation_timestamp().map_or(now, |it| it.0),
+        spec: &object.spec,
+        status: object.status.clone(),
+        now,
+        secrets: Vec::new(),
+    };
+    step.forget(WAITING_FOR);
+    step
 }
 
 /// The provider, if this operator is to synchronize the object.
@@ -318,7 +294,7 @@ fn provider<const IS_SOURCE: bool>(object: &Replication<IS_SOURCE>) -> Option<Pr
 }
 
 fn has_finalizer(object: &impl ResourceExt) -> bool {
-    object.finalizers().iter().any(|it| it == FINALIZER)
+    Finalizer::is_on(FINALIZER, object)
 }
 
 /// Records a sync's success. One write has it all, so a client that sees its manual trigger also sees its image.

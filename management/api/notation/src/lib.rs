@@ -1,5 +1,6 @@
-//! The one parser each for the [`duration`]s and label [`selector`]s that people type.
+//! The one parser each for the [`cron`] expressions, [`duration`]s and label [`selector`]s that people type.
 
+pub mod cron;
 pub mod duration;
 pub mod selector;
 

@@ -1,7 +1,7 @@
 //! When a schedule is due, and what the wall clock of its zone shows. All times are in ms since 1970.
 
-use super::cron::Expression;
 use isthmus_catalog::{Catalog, Pace};
+use isthmus_notation::cron::Expression;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 

@@ -69,7 +69,7 @@ impl Stores {
             let names = Vec::from_iter(
                 self.backups()
                     .iter()
-                    .map(|it| it.labels["application-backup"].clone()),
+                    .filter_map(|it| it.labels.get("application-backup").cloned()),
             );
             (names == wanted)
                 .then_some(())

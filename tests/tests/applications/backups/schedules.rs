@@ -178,3 +178,60 @@ fn long_a_schedule_waits_for_its_restores_and_for_its_domain() {
     rig.until(SCHEDULE, "shop", "cluster domain is inactive");
     assert_eq!(rig.objects().len(), 1);
 }
+
+#[test]
+fn long_retention_spares_retained_backups_and_the_last_one_of_a_lost_volume() {
+    let stores = Stores::start();
+    let rig = Rig::start(&stores);
+    // As the roles of 0.3, which give no right to patch.
+    let _old_rights = rig
+        .site
+        .kubernetes
+        .fail(403, |it| it.verb == "patch" && it.user != "admin");
+    rig.create_schedule(1);
+    let retained = rig.until_run("Successful");
+    rig.patch(
+        BACKUP,
+        &retained,
+        json!({"spec": {"reclaimPolicy": "Retain"}}),
+    );
+    rig.delete(BACKUP, &retained);
+    let whole = rig.run_with(json!({}), "Successful");
+
+    rig.site
+        .kubernetes
+        .delete("PersistentVolumeClaim", "blue", "data")
+        .unwrap();
+    rig.site
+        .kubernetes
+        .patch(
+            "PersistentVolumeClaim",
+            "blue",
+            "data",
+            &json!({"metadata": {"finalizers": null}}),
+        )
+        .unwrap();
+    let partial = rig.run_with(json!({}), "PartialSuccess");
+    rig.until(BACKUP, &partial, "it is gone since backup");
+    let newest = rig.run_with(json!({}), "Successful");
+    rig.until(SCHEDULE, "shop", "last backups of volumes that are gone");
+    stores.until_stored(&[&retained, &whole, &newest]);
+}
+
+#[test]
+fn long_backups_expire_by_age_except_the_last() {
+    let stores = Stores::start();
+    let rig = Rig::start(&stores);
+    rig.create_schedule(10);
+    let first = rig.until_run("Successful");
+    let second = rig.run_with(json!({}), "Successful");
+    stores.until_stored(&[&first, &second]);
+    next_second();
+    next_second();
+    rig.patch(SCHEDULE, "shop", json!({"spec": {"ttl": "1s"}}));
+    stores.until_stored(&[&second]);
+    rig.patch(SCHEDULE, "shop", json!({"spec": {"cron": "@daily"}}));
+    rig.until_phase("FailedValidation");
+    rig.run("suspend applicationbackupschedule shop").unwrap();
+    rig.has_metric(r#"schedule_suspended{object="blue/shop"} 1"#);
+}

@@ -123,6 +123,13 @@ fn a_schedule_is_created_suspended_resumed_and_deleted() {
         site.get("SchedulePolicy", "often")["policy"]["interval"]["intervalMinutes"],
         5
     );
+    site.put("ClusterPair", "green/remote", json!({}));
+    site.out("create migrationschedule often -n green -c remote --namespaces green -i 7");
+    let policy = site.get("MigrationSchedule", "green/often")["spec"]["schedulePolicyName"].take();
+    assert_eq!(
+        site.get("SchedulePolicy", policy.as_str().unwrap())["policy"]["interval"]["intervalMinutes"],
+        7
+    );
     site.out("create migrationschedule usual -n blue -c remote --namespaces blue");
     site.get("SchedulePolicy", "default-migration-policy");
 

@@ -171,7 +171,9 @@ fn a_failovers_plan_lists_what_can_be_seen_and_says_what_can_not() {
     let refused = plan([&destination, &source], "failover", 1);
     assert_eq!(
         refused["refusals"],
-        json!(["both Kubernetes clusters are in the same cluster domain"])
+        json!([
+            "both Kubernetes clusters are in cluster domain site-a; check each operator's --api or --domain"
+        ])
     );
 }
 

@@ -18,6 +18,9 @@ fn pairs_are_listed_by_name_and_namespace_in_each_format() {
     let file = site.kubernetes.kubeconfig();
     let file = file.display();
     site.says("get clusterpair -n blue", &table);
+    let mut listed = site.command("get clusterpair -n blue");
+    let listed = listed.env("KUBECONFIG", format!("{file}.missing:{file}"));
+    assert!(listed.output().unwrap().status.success());
     site.says(
         &format!("--kubeconfig {file} -n blue get --context test cp remotecluster"),
         &table,

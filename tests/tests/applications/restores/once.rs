@@ -8,7 +8,7 @@ use isthmus_api::{OnPeerLoss, VolumeList};
 use serde_json::{Value, json};
 use tests::cluster::{Cluster, Options};
 
-fn back_up(site: &Site<'_>, name: &str, outcome: &str) {
+pub fn back_up(site: &Site<'_>, name: &str, outcome: &str) {
     let spec = json!({"backupLocation": "hub", "namespaces": ["blue"]});
     create(
         site,
@@ -20,7 +20,7 @@ fn back_up(site: &Site<'_>, name: &str, outcome: &str) {
     ended(site, "ApplicationBackup", "blue", name, outcome);
 }
 
-fn begin(site: &Site<'_>, namespace: &str, name: &str, mut spec: Value) {
+pub fn begin(site: &Site<'_>, namespace: &str, name: &str, mut spec: Value) {
     spec["backupLocation"] = "hub".into();
     spec["backupName"] = spec["backupName"].as_str().unwrap_or("first").into();
     create(site, RESTORE, namespace, name, json!({"spec": spec}));
@@ -28,7 +28,7 @@ fn begin(site: &Site<'_>, namespace: &str, name: &str, mut spec: Value) {
 
 /// Returns the reason.
 #[track_caller]
-fn restore(site: &Site<'_>, namespace: &str, name: &str, spec: Value, outcome: &str) -> String {
+pub fn restore(site: &Site<'_>, namespace: &str, name: &str, spec: Value, outcome: &str) -> String {
     begin(site, namespace, name, spec);
     ended(site, RESTORE, namespace, name, outcome)["reason"].to_string()
 }

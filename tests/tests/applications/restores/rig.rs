@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::time::Duration;
 use tempfile::TempDir;
+use test_kubernetes::Client;
 use test_s3::{Faults, KEY_ID, SECRET, Server};
 use tests::{binaries, scratch, tool};
 
@@ -35,19 +36,22 @@ impl Bucket {
         site.kubernetes.apply_object(&json!({
             "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "isthmus-registered-kinds"},
             "rules": [{
-                "apiGroups": ["example.com", "apps.open-cluster-management.io", "cluster.open-cluster-management.io", "work.open-cluster-management.io"],
+                "apiGroups": ["example.com", "volsync.backube", "apps.open-cluster-management.io", "authentication.open-cluster-management.io", "cluster.open-cluster-management.io", "work.open-cluster-management.io"],
                 "resources": ["*"], "verbs": example("all-custom-kinds")["rules"][0]["verbs"],
             }],
         })).unwrap();
+        site.kubernetes
+            .apply_object(&self.location(namespace))
+            .unwrap();
+    }
+
+    /// The BackupLocation `hub`.
+    pub fn location(&self, namespace: &str) -> Value {
         let keys = json!({"endpoint": self.server.endpoint(), "accessKeyID": KEY_ID, "secretAccessKey": SECRET, "disableSSL": true});
-        let location = json!({"type": "s3", "path": "bucket/hub", "repositoryPassword": "correct horse", "s3Config": keys});
-        create(
-            site,
-            "BackupLocation",
-            namespace,
-            "hub",
-            json!({"location": location}),
-        );
+        json!({
+            "apiVersion": "stork.libopenstorage.org/v1alpha1", "kind": "BackupLocation", "metadata": {"name": "hub", "namespace": namespace},
+            "location": {"type": "s3", "path": "bucket/hub", "repositoryPassword": "correct horse", "s3Config": keys},
+        })
     }
 }
 
@@ -68,11 +72,15 @@ pub fn example(name: &str) -> Value {
     serde_saphyr::from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
-pub fn create(site: &Site<'_>, kind: &str, namespace: &str, name: &str, mut object: Value) {
+pub fn create(site: &Site<'_>, kind: &str, namespace: &str, name: &str, object: Value) {
+    create_in(&site.kubernetes, kind, namespace, name, object);
+}
+
+pub fn create_in(cluster: &Client, kind: &str, namespace: &str, name: &str, mut object: Value) {
     object["apiVersion"] = "stork.libopenstorage.org/v1alpha1".into();
     object["kind"] = kind.into();
     object["metadata"] = json!({"name": name, "namespace": namespace});
-    site.kubernetes.apply_object(&object).unwrap();
+    cluster.apply_object(&object).unwrap();
 }
 
 /// Waits until the object's status meets a condition, and returns that status.

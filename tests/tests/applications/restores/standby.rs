@@ -24,6 +24,7 @@ fn a_standby_follows_the_backups_and_its_activation_locks_the_old_hub_out() {
         ("cluster", "ManagedCluster", "Cluster"),
         ("apps", "Channel", "Namespaced"),
         ("work", "ManifestWork", "Namespaced"),
+        ("authentication", "ManagedServiceAccount", "Namespaced"),
     ] {
         old.kubernetes
             .apply_object(&definitions::of(
@@ -64,7 +65,18 @@ fn a_standby_follows_the_backups_and_its_activation_locks_the_old_hub_out() {
 
     follow_changes(&old, &new);
 
+    let account = json!({
+        "apiVersion": "authentication.open-cluster-management.io/v1", "kind": "ManagedServiceAccount",
+        "metadata": {"name": "auto-import-account", "namespace": "edge"}, "status": {"expirationTimestamp": "2020-01-01T00:00:00Z"},
+    });
+    old.kubernetes.create(&account).unwrap();
     back_up(&old, 3);
+    until_status(&new, RESTORE, ADMIN, "hub", |it| {
+        it["status"] == "EnabledWithErrors"
+            && it["reason"]
+                .to_string()
+                .contains("token of managed cluster edge expired")
+    });
     activate_with_kills(&mut new);
     assert_eq!(state(&new, "blue"), (2, 3));
     assert_eq!(
@@ -100,6 +112,9 @@ fn a_standby_follows_the_backups_and_its_activation_locks_the_old_hub_out() {
 }
 
 fn fail_back(old: &Site<'_>, new: &Site<'_>) {
+    new.kubernetes
+        .delete("ManagedServiceAccount", "edge", "auto-import-account")
+        .unwrap();
     let fourth = back_up(new, 4);
     old.kubernetes
         .apply_object(&example("rhacm-standby"))
@@ -109,7 +124,11 @@ fn fail_back(old: &Site<'_>, new: &Site<'_>) {
     assert_eq!((state(old, "blue"), old.filling("demo")), ((0, 4), 3));
     assert_eq!([state(new, "blue"), state(new, "red")], [(2, 4), (0, 4)]);
     ctl(old, "activate applicationrestore hub --wait");
-    ended(old, RESTORE, ADMIN, "hub", "Successful");
+    let resources = ended(old, RESTORE, ADMIN, "hub", "Successful")["resources"].take();
+    assert_eq!(
+        resources[0]["kind"], "ManagedServiceAccount",
+        "{resources:#}"
+    );
     assert_eq!(state(old, "blue"), (2, 4));
     until_status(new, SCHEDULE, ADMIN, "hub", |it| {
         it["phase"] == "BackupCollision"

@@ -252,6 +252,24 @@ impl Access {
         )
     }
 
+    pub fn create_volume(&self, name: &str, bytes: u64) {
+        let body = json!({"name": name, "bytes": bytes}).to_string();
+        let created =
+            (self.client).change(Route::AwakeFirst, Method::POST, "/v1/volumes", Some(body));
+        created.unwrap();
+    }
+
+    /// Retries, as the provisioner does.
+    pub fn delete_volume(&self, name: &str) {
+        let path = format!("/v1/volumes/{name}");
+        super::until(|| {
+            let deleted = self
+                .client
+                .change(Route::AwakeFirst, Method::DELETE, &path, None);
+            deleted.map_err(|it| format!("{it:?}"))
+        });
+    }
+
     fn post(&self, verb: &str, volume: &str, body: &serde_json::Value) -> bool {
         let path = format!("/v1/volumes/{volume}/{verb}");
         self.client

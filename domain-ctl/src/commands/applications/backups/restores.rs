@@ -11,8 +11,10 @@ use isthmus_resources::backup::{Disposal, Outcome};
 use isthmus_resources::cluster::{edit, word};
 use isthmus_resources::kind::Kind;
 use isthmus_resources::migration::MigrationStage;
-use isthmus_resources::restore::{Cleanup, LATEST, RestoreSpec, RestoreStatus};
-use isthmus_resources::{ApplicationRestore, BackupLocation};
+use isthmus_resources::restore::{
+    CLEANUP_ALL_CONFIRMED, Cleanup, LATEST, RestoreSpec, RestoreStatus,
+};
+use isthmus_resources::{ApplicationRestore, BackupLocation, marks};
 use kube::ResourceExt;
 use kube::api::{DeleteParams, PostParams};
 
@@ -21,6 +23,9 @@ pub async fn create(place: &Place, new: &NewRestore) -> Result<(), Failure> {
     let mut restore =
         ApplicationRestore::named(names::only(&new.object.named.names, "applicationrestore")?);
     restore.spec = spec(new)?;
+    if new.cleanup_all {
+        marks::set(&mut restore, CLEANUP_ALL_CONFIRMED, "true");
+    }
     let (cluster, namespace, location) = (
         place.open().await?,
         &place.namespace,
@@ -116,10 +121,11 @@ fn spec(new: &NewRestore) -> Result<RestoreSpec, Failure> {
         dry_run: new.dry_run,
         sync_restore_with_new_backups: new.standby,
         activate: new.activate,
-        cleanup_before_restore: new.cleanup.map(|cleans| match cleans {
-            true => Cleanup::CleanupRestored,
-            false => Cleanup::None,
-        }),
+        cleanup_before_restore: match new.cleanup {
+            Some(true) => Some(Cleanup::CleanupRestored),
+            Some(false) => Some(Cleanup::None),
+            None => new.cleanup_all.then_some(Cleanup::CleanupAll),
+        },
         ..RestoreSpec::default()
     })
 }

@@ -56,8 +56,13 @@ pub async fn create_schedule(place: &Place, new: &NewBackupSchedule) -> Result<(
     let cluster = place.open().await?;
     let missing = "BackupLocation name needs to be provided for applicationbackup schedule";
     schedule.spec.template.spec = spec(&cluster, &new.content, missing).await?;
-    schedules::need_policy(&cluster, &place.namespace, &new.policy).await?;
-    (schedule.spec.schedule_policy_name, schedule.spec.suspend) = (new.policy.clone(), new.suspend);
+    if let Some(cron) = &new.cron {
+        schedule.spec.cron.clone_from(cron);
+    } else {
+        schedules::need_policy(&cluster, &place.namespace, &new.policy).await?;
+        schedule.spec.schedule_policy_name.clone_from(&new.policy);
+    }
+    (schedule.spec.ttl, schedule.spec.suspend) = (new.ttl.clone().unwrap_or_default(), new.suspend);
     let created = cluster
         .within(&place.namespace)
         .create(&PostParams::default(), &schedule)

@@ -3,10 +3,12 @@
 use super::sheet::{Part, Side};
 use super::sites::{Site, Sites};
 use isthmus_applications::claims::{self, Claim};
-use isthmus_applications::copy::{self, Capture, Direction, Route};
+use isthmus_applications::copy::{self, Capture, Change, Direction, Route};
+use isthmus_applications::points::Store;
 use isthmus_applications::scale::{self, Scope, Step, Wish};
 use isthmus_applications::{DRIVER, Selection, users};
 use isthmus_resources::Error;
+use isthmus_resources::schedule::FarStatus;
 
 /// Starts all that is stopped.
 const START: Wish = Wish::Start { stopped_by: None };
@@ -107,41 +109,70 @@ impl<'a> Application<'a> {
             direction,
         };
         let planned = async {
-            match self.sites.far() {
-                Some(_) => {
+            match self.sites.is_far() {
+                true => {
                     Capture::read(&route, &self.selection)
                         .await?
                         .for_other_storage(DRIVER)
                         .copy(&route, &self.selection, None)
                         .await
                 }
-                None => copy::plan(&route, &self.selection).await,
+                false => copy::plan(&route, &self.selection).await,
             }
         };
-        let changes = match planned.await {
-            Err(Error::Refused(why)) => {
-                part.sheet.refusals.push(why);
-                return Ok(());
+        match planned.await {
+            Err(Error::Refused(why)) => part.sheet.refusals.push(why),
+            changes => {
+                let failures = note(changes?, &mut part);
+                part.sheet.refusals.extend(failures);
             }
-            changes => changes?,
-        };
-        for change in changes {
-            let mut notes = change.notes;
-            if let Some(error) = change.error {
-                part.sheet
-                    .refusals
-                    .push(format!("{} can't be copied: {error}", change.object));
-                notes.push(error);
-            }
-            part.add_object(&change.verb.to_string(), &change.object, &notes.join("; "));
         }
         Ok(())
     }
 
-    /// Lists what the destination has, when nothing more is copied.
-    pub async fn in_place(&self, part: Part<'_>) -> Result<(), Error> {
-        self.copies("unchanged", "in place, as last copied", part)
-            .await
+    /// Lists the objects of the point that a far failover goes back to, or else what the destination has.
+    pub async fn without_migration(
+        &mut self,
+        far: Option<&FarStatus>,
+        number: Option<i64>,
+        mut part: Part<'_>,
+    ) -> Result<(), Error> {
+        let point = far.and_then(|far| match number {
+            Some(number) => far.points.iter().rfind(|it| it.number <= number),
+            None => far.usable.as_ref(),
+        });
+        let (Some(point), Some(Site { cluster, schedule })) = (point, &self.sites.destination)
+        else {
+            return self
+                .copies("unchanged", "in place, as last copied", part)
+                .await;
+        };
+        let capture = match Store::open(cluster, schedule).await {
+            Ok(store) => store.load(point).await,
+            Err(error) => Err(error),
+        };
+        let capture = match capture {
+            Ok(capture) => capture,
+            Err(error) => {
+                part.sheet
+                    .unseen
+                    .push(format!("the point's objects: {error}"));
+                return Ok(());
+            }
+        };
+        self.claims = capture.claims(&self.selection);
+        let route = Route {
+            from: cluster.clone(),
+            to: cluster.clone(),
+            to_admin: None,
+            direction: Direction::Forward,
+        };
+        let failures = note(
+            capture.copy(&route, &self.selection, None).await?,
+            &mut part,
+        );
+        part.sheet.warnings.extend(failures);
+        Ok(())
     }
 
     async fn copies(&self, change: &str, detail: &str, mut part: Part<'_>) -> Result<(), Error> {
@@ -170,6 +201,23 @@ impl<'a> Application<'a> {
         }
         Ok(())
     }
+}
+
+/// Lists the changes, and returns those that would fail.
+fn note(changes: Vec<Change>, part: &mut Part<'_>) -> Vec<String> {
+    let mut failures = Vec::new();
+    for mut change in changes {
+        if let Some(error) = change.error {
+            failures.push(format!("{} can't be copied: {error}", change.object));
+            change.notes.push(error);
+        }
+        part.add_object(
+            &change.verb.to_string(),
+            &change.object,
+            &change.notes.join("; "),
+        );
+    }
+    failures
 }
 
 /// The selection of the schedule, limited to these namespaces.

@@ -6,7 +6,6 @@ use crate::commands::applications::place::found;
 use crate::commands::applications::{domains, tables};
 use crate::failure::Failure;
 use isthmus_resources::action::ActionType;
-use isthmus_resources::schedule::FarStatus;
 use isthmus_resources::{Cluster, ClusterDomainsStatus, Error, MigrationSchedule, cluster, marks};
 use kube::ResourceExt;
 use std::time::Duration;
@@ -73,33 +72,18 @@ impl Sites {
         Ok(sites)
     }
 
-    /// The points, if the pair is asynchronous.
-    pub fn far(&self) -> Option<&FarStatus> {
-        self.destination.as_ref()?.schedule.status.far.as_ref()
+    /// Whether the pair is asynchronous.
+    pub fn is_far(&self) -> bool {
+        self.destination
+            .as_ref()
+            .is_some_and(|it| it.schedule.status.far.is_some())
     }
 
     async fn describe(&self, sheet: &mut Sheet) {
         let copy = self.destination.as_ref().map(|it| &it.schedule);
-        let marked = copy
-            .and_then(|it| marks::get(it, marks::SOURCE_DOMAIN))
-            .filter(|it| !it.is_empty());
-        sheet.source_domain = match marked {
-            Some(domain) => Some(domain.to_owned()),
-            None => local_domain(self.source.as_ref()).await,
-        };
+        let marked = copy.and_then(|it| marks::get(it, marks::SOURCE_DOMAIN));
+        sheet.source_domain = marked.map(str::to_owned);
         sheet.destination_domain = local_domain(self.destination.as_ref()).await;
-        if sheet.source_domain.is_none() {
-            let all = self
-                .domains
-                .iter()
-                .flat_map(|it| &it.status.cluster_domain_infos);
-            let others: Vec<_> = all
-                .filter(|it| Some(&it.name) != sheet.destination_domain.as_ref())
-                .collect();
-            if let [only] = others[..] {
-                sheet.source_domain = Some(only.name.clone());
-            }
-        }
         let last = self
             .source
             .as_ref()

@@ -1,32 +1,20 @@
-//! The stages of a failover and of a failback, in the operator's order.
+//! Gets the operator's plan, and lists what each of its stages would change.
 
 use super::objects::{Application, selection};
 use super::sheet::{Part, Sheet, Side};
 use super::sites::{Site, Sites};
-use super::{far, storage};
+use super::storage;
 use crate::arguments::Arguments;
-use crate::commands::applications::domains;
 use crate::commands::applications::movement::Request;
+use crate::commands::applications::{actions, domains};
 use crate::failure::Failure;
 use isthmus_applications::claims::Claim;
 use isthmus_applications::copy::Direction;
-use isthmus_applications::moves::{self, Move};
-use isthmus_resources::action::{ActionStage, ActionType};
+use isthmus_applications::moves::{self, course, plan};
+use isthmus_resources::action::{ActionStage as Stage, ActionType, Progress};
 use isthmus_resources::schedule::FarStatus;
 use isthmus_resources::{Error, marks};
 use kube::ResourceExt;
-
-const HAVE_RUN: &str = "applications have run at the destination";
-const GOES_BACK: &str = "the applications go back to a point";
-
-/// The source's part in a failover.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum SourcePart {
-    /// It is only fenced, for this reason.
-    Skipped(&'static str),
-    Stopped,
-    StoppedAndCopied,
-}
 
 /// Puts all steps and refusals on the sheet.
 pub async fn fill(
@@ -40,297 +28,253 @@ pub async fn fill(
             .refusals
             .extend(request.unfinished(&site.cluster).await?);
     }
-    match sites.far() {
-        Some(_) if request.is_narrowed => sheet
-            .refusals
-            .push("all namespaces of an asynchronous schedule move together".to_owned()),
-        Some(far) if request.action == ActionType::Failover && far.usable.is_none() => sheet
-            .refusals
-            .push("no complete point has arrived".to_owned()),
-        Some(_) => {}
-        None if request.point.is_some() || request.test_namespace.is_some() => sheet
-            .refusals
-            .push("only an asynchronous pair has points".to_owned()),
-        None => check_domains(sites, sheet),
-    }
-    if let (ActionType::Failover, Some(far)) = (request.action, sites.far()) {
-        sheet.data = Some(request.far_outlook(far));
-        if let Some(namespace) = &request.test_namespace {
-            return test(sites, far, namespace, sheet).await;
-        }
-    }
-    let Some(decision) = decide(request, sites, sheet).await? else {
+    let Some(destination) = &sites.destination else {
         return Ok(());
     };
-    let goes_back = sites
-        .far()
-        .is_some_and(|it| it.source_is_unreachable || request.point.is_some());
-    let is_down = goes_back
-        || (sites.far().is_none()
-            && state(sites, sheet.source_domain.as_deref()) != Some("Active"));
-    let source = match (request.skips_source, decision.keeps_copies) {
-        (false, false) if goes_back => SourcePart::Skipped(GOES_BACK),
-        (true, _) => SourcePart::Skipped("--skip-source-operations"),
-        (false, true) if decision.leaves_out_source(is_down) => SourcePart::Skipped(HAVE_RUN),
-        (false, true) => SourcePart::Stopped,
-        (false, false) => SourcePart::StoppedAndCopied,
-    };
-    (sheet.namespaces, sheet.warnings) = (decision.namespaces, decision.warnings);
-    let application = Application::read(sites, &sheet.namespaces).await?;
-    match request.action {
-        ActionType::Failback => failback(arguments, sites, &application, sheet).await,
-        _ => failover(arguments, sites, &application, (source, goes_back), sheet).await,
+    let far = destination
+        .schedule
+        .status
+        .far
+        .as_ref()
+        .map(|it| it.for_point(request.point));
+    if request.action == ActionType::Failover {
+        sheet.data = far.as_ref().map(|it| request.far_outlook(it));
     }
+    let filled = match (&request.test_namespace, &far) {
+        (Some(namespace), Some(far)) => test(request, sites, far, namespace, sheet).await,
+        (Some(_), None) => Err(Error::Refused(
+            "only an asynchronous pair has points".to_owned(),
+        )),
+        (None, _) => match make(request, sites, destination, far.clone(), sheet).await {
+            Ok(plan) => list(arguments, request, sites, (&plan, far.as_ref()), sheet).await,
+            Err(error) => Err(error),
+        },
+    };
+    match filled {
+        Err(Error::Refused(why)) => sheet.refusals.push(why),
+        filled => filled?,
+    }
+    Ok(())
+}
+
+/// The plan, from what the operators have last reported.
+async fn make(
+    request: &Request,
+    sites: &Sites,
+    Site { cluster, schedule }: &Site,
+    far: Option<FarStatus>,
+    sheet: &mut Sheet,
+) -> Result<Progress, Error> {
+    let status = sites.domains.as_ref().ok_or_else(|| {
+        Error::Refused("this cluster has no ClusterDomainsStatus: check that isthmus-operator runs and reaches the storage".to_owned())
+    })?;
+    let spec = &actions::action("", request).spec;
+    let selection = selection(sites, &plan::namespaces(spec, schedule)?);
+    let facts = plan::Facts {
+        spec,
+        copy: schedule,
+        far,
+        is_destination: sites.schedule.is_static_copy(),
+        domains: status.status.clone(),
+        storage: marks::get(status, marks::STORAGE).map(str::to_owned),
+        destination_domain: sheet.destination_domain.clone(),
+        silent_domains: Vec::new(),
+    };
+    sheet.namespaces.clear();
+    let plan = plan::make(
+        &facts,
+        moves::decide(request.action, cluster, schedule, &selection).await,
+    )?;
+    (sheet.namespaces, sheet.warnings) = (plan.namespaces.clone(), plan.warnings.clone());
+    sheet.source_domain = Some(plan.source_domain.clone());
+    sheet.destination_domain = Some(plan.destination_domain.clone());
+    Ok(plan)
+}
+
+async fn list(
+    arguments: &Arguments,
+    request: &Request,
+    sites: &Sites,
+    (plan, far): (&Progress, Option<&FarStatus>),
+    sheet: &mut Sheet,
+) -> Result<(), Error> {
+    let mut application = Application::read(sites, &plan.namespaces).await?;
+    let schedule = format!("migrationschedule {}/{}", sheet.namespace, sheet.schedule);
+    let (from, to, direction, arrival) = match request.action {
+        ActionType::Failback => (
+            Side::Destination,
+            Side::Source,
+            Direction::Back,
+            &plan.source_domain,
+        ),
+        _ => (
+            Side::Source,
+            Side::Destination,
+            Direction::Forward,
+            &plan.destination_domain,
+        ),
+    };
+    let goes_back = far.filter(|_| plan.source_is_down);
+    let has_hook = sites.schedule.spec.post_failover.is_some();
+    let mut stages = course::stages(request.action, plan.clone(), has_hook);
+    stages.retain(|it| match it {
+        Stage::WaitAfterScaleDown => !plan.source_is_down,
+        Stage::LastMileMigration => goes_back.is_none(),
+        _ => true,
+    });
+    let is_copied = stages.contains(&Stage::LastMileMigration);
+    if plan.without_source {
+        let detail = "it stops its applications when it sees the failover";
+        sheet
+            .part(Stage::ScaleDownSource, from)
+            .add("skip", "the source", detail);
+    }
+    let mut stopped = Vec::new();
+    for stage in stages {
+        match stage {
+            Stage::ScaleDownSource | Stage::ScaleDownDestination => {
+                if from == Side::Source {
+                    sheet.part(stage, from).add("suspend", &schedule, "");
+                }
+                stopped = application.stop(from, sheet.part(stage, from)).await?;
+            }
+            Stage::WaitAfterScaleDown => application.wait(from, sheet.part(stage, from)).await?,
+            Stage::LastMileMigration => application.copy(direction, sheet.part(stage, to)).await?,
+            Stage::DeactivateSource | Stage::ActivateSource => {
+                if stage == Stage::DeactivateSource && !is_copied {
+                    let far = goes_back.filter(|_| !plan.keeps_copies);
+                    let part = sheet.part(Stage::LastMileMigration, to);
+                    application
+                        .without_migration(far, request.point, part)
+                        .await?;
+                    stopped.clear();
+                }
+                let mut part = sheet.part(stage, Side::Storage);
+                switch(
+                    arguments,
+                    sites,
+                    (plan, stage),
+                    &application.claims,
+                    &mut part,
+                );
+            }
+            Stage::ScaleUpDestination | Stage::ScaleUpSource => {
+                let mut part = sheet.part(stage, to);
+                application.start(to, &stopped, &mut part).await?;
+                let mut there = sites
+                    .destination
+                    .iter()
+                    .flat_map(|it| &it.schedule.status.failed_over);
+                if to == Side::Destination {
+                    part.add("update", &schedule, "applicationActivated true");
+                } else if there.all(|it| plan.namespaces.contains(it)) {
+                    part.add("resume", &schedule, "");
+                }
+            }
+            Stage::PostFailover => hook(sites, arrival, sheet.part(stage, to)),
+            Stage::Initial | Stage::Final => {}
+        }
+    }
+    Ok(())
 }
 
 async fn test(
+    request: &Request,
     sites: &Sites,
     far: &FarStatus,
     namespace: &str,
     sheet: &mut Sheet,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
+    far.check(request.point)?;
     let application = Application::read(sites, &sheet.namespaces).await?;
-    let stage = ActionStage::ScaleUpDestination;
-    far::step(
-        far,
-        &application.claims,
-        ("clone", "it goes on as before"),
-        sheet.part(stage, Side::Storage),
-    );
-    let mut part = sheet.part(stage, Side::Destination);
+    let mut part = sheet.part(Stage::ScaleUpDestination, Side::Storage);
+    let change = ("clone", "it goes on as before");
+    protection(&far.protection, &application.claims, change, &mut part);
+    let mut part = sheet.part(Stage::ScaleUpDestination, Side::Destination);
     part.add(
         "create",
         &format!("namespace {namespace}"),
         "with the point's objects, without their routes from outside; these start there",
     );
-    Ok(application.start(Side::Destination, &[], &mut part).await?)
+    application.start(Side::Destination, &[], &mut part).await
 }
 
-fn state<'a>(sites: &'a Sites, domain: Option<&str>) -> Option<&'a str> {
-    Some(&domains::info(sites.domains.as_ref()?, domain?)?.state)
-}
-
-fn check_domains(sites: &Sites, sheet: &mut Sheet) {
-    let (source, destination) = (
-        sheet.source_domain.as_deref(),
-        sheet.destination_domain.as_deref(),
-    );
-    let copy = sites.destination.as_ref().map(|it| &it.schedule);
-    let theirs = copy.and_then(|it| marks::get(it, marks::SOURCE_STORAGE));
-    let ours = sites
-        .domains
-        .as_ref()
-        .and_then(|it| marks::get(it, marks::STORAGE));
-    let why = if sites.domains.is_none() {
-        "this cluster has no ClusterDomainsStatus: check that isthmus-operator runs and reaches the storage"
-    } else if source.is_none() {
-        "the source's cluster domain is not known: check that its operator reaches the storage"
-    } else if source == destination {
-        "both Kubernetes clusters are in the same cluster domain"
-    } else if theirs
-        .zip(ours)
-        .is_some_and(|(theirs, ours)| theirs != ours)
-    {
-        "the two Kubernetes clusters use different storage clusters"
-    } else if state(sites, source).is_none() {
-        "the storage cluster does not have the source's cluster domain"
-    } else {
-        return;
-    };
-    sheet.refusals.push(why.to_owned());
-}
-
-/// The operator's decision; none if it refuses.
-async fn decide(
-    request: &Request,
-    sites: &Sites,
-    sheet: &mut Sheet,
-) -> Result<Option<Move>, Error> {
-    let Some(Site { cluster, schedule }) = &sites.destination else {
-        return Ok(Some(Move {
-            namespaces: sheet.namespaces.clone(),
-            ..Move::default()
-        }));
-    };
-    let selection = selection(sites, &sheet.namespaces);
-    let decision = match request.action {
-        ActionType::Failback => moves::failback(cluster, schedule, &selection).await,
-        _ => moves::failover(cluster, schedule, &selection).await,
-    };
-    match decision {
-        Err(Error::Refused(why)) => {
-            sheet.namespaces.clear();
-            sheet.refusals.push(why);
-            Ok(None)
-        }
-        decision => decision.map(Some),
-    }
-}
-
-async fn failover(
+/// The storage's part.
+fn switch(
     arguments: &Arguments,
     sites: &Sites,
-    application: &Application<'_>,
-    (source, goes_back): (SourcePart, bool),
-    sheet: &mut Sheet,
-) -> Result<(), Failure> {
-    if let Some(state) = state(sites, sheet.destination_domain.as_deref())
-        .filter(|it| *it != "Active" && (sites.far().is_none() || sites.schedule.is_static_copy()))
-    {
-        sheet.refusals.push(format!(
-            "the destination's cluster domain is {state}: activate it first"
-        ));
-    }
-    let is_fenced =
-        sites.far().is_none() && state(sites, sheet.source_domain.as_deref()) == Some("Inactive");
-    let schedule = format!("migrationschedule {}/{}", sheet.namespace, sheet.schedule);
-    let mut part = sheet.part(ActionStage::ScaleDownSource, Side::Source);
-    let mut stopped = Vec::new();
-    if let SourcePart::Skipped(why) = source {
-        part.add(
-            "skip",
-            "the source",
-            &format!("{why}; it stops its applications when it sees the failover"),
-        );
-        application
-            .in_place(sheet.part(ActionStage::LastMileMigration, Side::Destination))
-            .await?;
-    } else {
-        part.add("suspend", &schedule, "");
-        stopped = application.stop(Side::Source, part).await?;
-        if !is_fenced {
-            application
-                .wait(
-                    Side::Source,
-                    sheet.part(ActionStage::WaitAfterScaleDown, Side::Source),
-                )
-                .await?;
-        }
-        let mut part = sheet.part(ActionStage::LastMileMigration, Side::Destination);
-        if source == SourcePart::Stopped {
-            stopped.clear();
-            part.add("skip", "the last migration", HAVE_RUN);
-            application.in_place(part).await?;
-        } else {
-            application.copy(Direction::Forward, part).await?;
-        }
-    }
-    let mut part = sheet.part(ActionStage::DeactivateSource, Side::Storage);
-    let change = if is_fenced { "unchanged" } else { "deactivate" };
-    let detail = "nothing starts until it is proven to have stopped serving";
-    match sites.far() {
-        Some(far) if goes_back => far::step(
-            far,
-            &application.claims,
-            ("failover", "to the point, whose objects are applied again"),
-            part,
-        ),
-        Some(far) => far::step(
-            far,
-            &application.claims,
-            (
-                "relocate",
-                "nothing starts until the last writes have arrived",
-            ),
-            part,
-        ),
-        None => domain(
-            arguments,
-            sites,
-            &application.claims,
-            (change, detail),
-            &mut part,
-        ),
-    }
-    let mut part = sheet.part(ActionStage::ScaleUpDestination, Side::Destination);
-    application
-        .start(Side::Destination, &stopped, &mut part)
-        .await?;
-    part.add("update", &schedule, "applicationActivated true");
-    let site = sheet.destination_domain.clone();
-    hook(
-        sites,
-        site.as_deref(),
-        sheet.part(ActionStage::PostFailover, Side::Destination),
-    );
-    Ok(())
-}
-
-async fn failback(
-    arguments: &Arguments,
-    sites: &Sites,
-    application: &Application<'_>,
-    sheet: &mut Sheet,
-) -> Result<(), Failure> {
-    let is_active = state(sites, sheet.source_domain.as_deref()) == Some("Active");
-    let change = if is_active { "unchanged" } else { "activate" };
-    let mut part = sheet.part(ActionStage::ActivateSource, Side::Storage);
-    let detail = "nothing stops until it is in sync";
-    match sites.far() {
-        Some(far) => far::step(
-            far,
-            &application.claims,
-            (
+    (plan, stage): (&Progress, Stage),
+    claims: &[Claim],
+    part: &mut Part<'_>,
+) {
+    let is_back = stage == Stage::ActivateSource;
+    if let Some(far) = &plan.far {
+        let change = match (is_back, plan.source_is_down) {
+            (true, _) => (
                 "relocate",
                 "only differences are sent; writes that only the source has are kept as a snapshot",
             ),
-            part,
-        ),
-        None => domain(
-            arguments,
-            sites,
-            &application.claims,
-            (change, detail),
-            &mut part,
-        ),
+            (false, true) => ("failover", "to the point, whose objects are applied again"),
+            (false, false) => (
+                "relocate",
+                "nothing starts until the last writes have arrived",
+            ),
+        };
+        return protection(&far.protection, claims, change, part);
     }
-    let part = sheet.part(ActionStage::ScaleDownDestination, Side::Destination);
-    let stopped = application.stop(Side::Destination, part).await?;
-    let part = sheet.part(ActionStage::WaitAfterScaleDown, Side::Destination);
-    application.wait(Side::Destination, part).await?;
-    application
-        .copy(
-            Direction::Back,
-            sheet.part(ActionStage::LastMileMigration, Side::Source),
-        )
-        .await?;
-    let schedule = format!("migrationschedule {}/{}", sheet.namespace, sheet.schedule);
-    let mut part = sheet.part(ActionStage::ScaleUpSource, Side::Source);
-    application.start(Side::Source, &stopped, &mut part).await?;
-    let mut failed_over = sites
-        .destination
-        .iter()
-        .flat_map(|it| &it.schedule.status.failed_over);
-    if failed_over.all(|it| part.sheet.namespaces.contains(it)) {
-        part.add("resume", &schedule, "");
-    }
-    let site = sheet.source_domain.clone();
-    hook(
+    let (change, done, detail) = match is_back {
+        true => ("activate", "Active", "nothing stops until it is in sync"),
+        false => (
+            "deactivate",
+            "Inactive",
+            "nothing starts until it is proven to have stopped serving",
+        ),
+    };
+    let info = sites
+        .domains
+        .as_ref()
+        .and_then(|it| domains::info(it, &plan.source_domain));
+    let change = if info.is_some_and(|it| it.state == done) {
+        "unchanged"
+    } else {
+        change
+    };
+    let now = info.map(|it| format!("now {} ({}); ", it.state, it.sync_status));
+    let detail = now.unwrap_or_default() + detail;
+    domain(
+        arguments,
         sites,
-        site.as_deref(),
-        sheet.part(ActionStage::PostFailover, Side::Source),
+        &plan.source_domain,
+        claims,
+        (change, &detail),
+        part,
     );
-    Ok(())
+}
+
+/// One step on a protection, and the volumes that it has.
+fn protection(name: &str, claims: &[Claim], (change, detail): (&str, &str), part: &mut Part<'_>) {
+    if !name.is_empty() {
+        part.add(change, &format!("protection {name}"), detail);
+    }
+    let verb = if change == "clone" { change } else { "move" };
+    for claim in claims {
+        let detail = format!("claim {}/{}", claim.namespace, claim.name);
+        part.add(verb, &format!("volume {}", claim.handle), &detail);
+    }
 }
 
 /// The change of the source's domain, and the volumes that it touches: a domain has more than one application's.
 fn domain(
     arguments: &Arguments,
     sites: &Sites,
+    domain: &str,
     claims: &[Claim],
     (change, detail): (&str, &str),
     part: &mut Part<'_>,
 ) {
-    let domain = part.sheet.source_domain.clone();
-    let subject = format!("clusterdomain {}", domain.as_deref().unwrap_or("unknown"));
-    let info = sites
-        .domains
-        .as_ref()
-        .zip(domain.as_deref())
-        .and_then(|(all, name)| domains::info(all, name));
-    let now = info.map(|it| format!("now {} ({}); ", it.state, it.sync_status));
-    part.add(change, &subject, &(now.unwrap_or_default() + detail));
-    let deactivating = domain.as_deref().filter(|_| change == "deactivate");
+    let subject = format!("clusterdomain {domain}");
+    part.add(change, &subject, detail);
+    let deactivating = (change == "deactivate").then_some(domain);
     let answer = match &sites.domains {
         Some(status) => storage::ask(arguments, &status.name_any(), deactivating),
         None => Err("no ClusterDomainsStatus names it".to_owned()),
@@ -388,11 +332,10 @@ fn domain(
 }
 
 /// Only the program and the host are shown: arguments and URLs often hold tokens.
-fn hook(sites: &Sites, site: Option<&str>, mut part: Part<'_>) {
+fn hook(sites: &Sites, site: &str, mut part: Part<'_>) {
     let Some(hook) = &sites.schedule.spec.post_failover else {
         return;
     };
-    let site = site.unwrap_or("{site}");
     let detail = format!("for site {site}");
     if let Some(program) = hook.command.first() {
         part.add("run", &format!("hook {program}"), &detail);

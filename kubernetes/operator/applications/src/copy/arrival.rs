@@ -3,7 +3,7 @@
 use super::change::Stamp;
 use super::merge::{differences, merge};
 use super::quantity::exceeds;
-use super::survey::Task;
+use super::survey::{Restore, Task};
 use crate::claims::POLICY;
 use crate::collect::{holder, is_selected_subject};
 use crate::kinds::{CLAIM, VOLUME};
@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 pub(super) const REQUEST: &[&str] = &["spec", "resources", "requests", "storage"];
 pub(super) const CAPACITY: &[&str] = &["spec", "capacity", "storage"];
+pub(super) const HEALTH_PORT: &[&str] = &["spec", "healthCheckNodePort"];
 /// Changed fields that a note names.
 const FIELDS_NAMED_MAX: usize = 6;
 
@@ -48,7 +49,7 @@ impl Arrival {
             arrival.object.set(&["spec", "claimRef"], claim);
             arrival.retain(source);
         }
-        if let Some(owner) = task.restore {
+        if let Some(Restore { owner, .. }) = task.restore {
             owner.mark(&mut arrival.object);
         } else if !task.is_back() {
             arrival.object.annotate(MIGRATED, "true");
@@ -74,7 +75,7 @@ impl Arrival {
         keep_foreign_entries(task, &mut arrival.object, existing);
         // What the other cluster's administrator made for all does not become ours to purge.
         let is_shared = !source.kind.namespaced && source.id() != VOLUME;
-        if let Some(owner) = task
+        if let Some(Restore { owner, .. }) = task
             .restore
             .filter(|_| !is_shared && source.id() != "ServiceAccount")
         {
@@ -211,6 +212,10 @@ fn yield_to_existing(task: Task<'_>, wanted: &mut Object, before: &Object, exist
                     }
                 }
             }
+        }
+        // The field can't be changed, and each cluster may have had to choose its own port.
+        "Service" if !wanted.at(HEALTH_PORT).is_null() && !before.at(HEALTH_PORT).is_null() => {
+            wanted.set(HEALTH_PORT, before.at(HEALTH_PORT).clone());
         }
         "ClusterRoleBinding" if !task.has_written(existing) => {
             let subjects = union(before.items(&["subjects"]), wanted.items(&["subjects"]));

@@ -3,7 +3,7 @@
 //! Its bytes are JSON, compressed with zstd. Operators of different versions exchange them, so fields are only added.
 
 use super::change::{Change, Route, Stamp};
-use super::survey::{Origins, Side, Task, read_origins};
+use super::survey::{Origins, Side, Task, read_origins, unstoppable};
 use super::{groundwork, order};
 use crate::claims::{self, Claim};
 use crate::inventory::Inventory;
@@ -28,6 +28,8 @@ const JSON_BYTES_MAX: u64 = 256 << 20;
 pub struct Capture {
     pub(super) origins: Origins,
     pub(super) groundwork: Inventory,
+    /// The uids of the objects that run pods, and can't be stopped.
+    pub(super) unstoppable: BTreeSet<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -37,6 +39,8 @@ struct Stored {
     kinds: Vec<StoredKind>,
     objects: Vec<Value>,
     groundwork: Vec<Value>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    unstoppable: BTreeSet<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -62,10 +66,12 @@ impl Capture {
         };
         let mut origins = read_origins(task).boxed().await?;
         let groundwork = groundwork::read(task, &origins.side).boxed().await?;
+        let unstoppable = unstoppable(task, &origins.side).boxed().await?;
         reduce(&mut origins.side.objects, selection);
         Ok(Capture {
             origins,
             groundwork,
+            unstoppable,
         })
     }
 
@@ -122,6 +128,7 @@ impl Capture {
             kinds: kinds.collect(),
             objects: bodies(&side.objects),
             groundwork: bodies(&self.groundwork),
+            unstoppable: self.unstoppable.clone(),
         };
         let json = serde_json::to_vec(&stored).map_err(unusable)?;
         if json.len() as u64 > JSON_BYTES_MAX {
@@ -157,6 +164,7 @@ impl Capture {
         );
         let objects = inventory(stored.objects, &[&kinds[..], &[Kind::namespace()]].concat());
         Ok(Capture {
+            unstoppable: stored.unstoppable,
             origins: Origins {
                 registrations: stored.registrations,
                 side: Side { kinds, objects },
@@ -206,7 +214,11 @@ fn inventory(bodies: Vec<Value>, kinds: &[Arc<Kind>]) -> Inventory {
             .iter()
             .find(|it| body["kind"] == it.name && text(&body["apiVersion"]) == it.api_version())
         {
-            objects.insert(Object::new(kind, body));
+            // Those that were not selected are marked to be skipped.
+            objects.insert(Object {
+                is_needed: true,
+                ..Object::new(kind, body)
+            });
         }
     }
     objects

@@ -4,20 +4,22 @@
 
 use crate::inventory::{self, Inventory};
 use crate::kinds::{Kind, VOLUME};
-use crate::object::{Object, group_name, text};
+use crate::object::{Object, ObjectName, group_name, text};
 use crate::portable::ALL_SUBJECTS;
 use crate::workload;
 use isthmus_notation::selector::Selector;
 use isthmus_resources::backup::{ClusterResources, Match};
 use isthmus_resources::{Cluster, Error};
+use jiff::Timestamp;
 use k8s_openapi::ByteString;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 const BACKUP: &str = "cluster.open-cluster-management.io/backup";
 const MANAGED_CLUSTER: &str = "ManagedCluster.cluster.open-cluster-management.io";
 const ACCOUNT: &str = "ManagedServiceAccount.authentication.open-cluster-management.io";
 const TOKEN: &str = "authentication.open-cluster-management.io/is-managed-serviceaccount";
+const TOKEN_NAMES: &str = "auto-import-account";
 const IMPORT: &str = "cluster.open-cluster-management.io/restore-auto-import-secret";
 
 /// With one of these, a hub takes control of a cluster or a machine.
@@ -131,7 +133,7 @@ pub(super) fn add_import_secrets(objects: &mut Inventory) {
     let mut tokens = objects.of("Secret");
     tokens.retain(|it| {
         it.label(TOKEN).is_some()
-            && it.name().starts_with("auto-import-account")
+            && it.name().starts_with(TOKEN_NAMES)
             && !it.text(&["data", "token"]).is_empty()
     });
     // Of a cluster's tokens, the one that expires last wins.
@@ -162,6 +164,33 @@ pub(super) fn add_import_secrets(objects: &mut Inventory) {
         added.extend([managed, Object::new(&token.kind, secret)]);
     }
     added.into_iter().for_each(|it| objects.insert(it));
+}
+
+/// A warning for each import Secret among these objects whose token has expired.
+pub(super) fn expired_tokens<'a>(
+    bodies: impl Iterator<Item = &'a Value>,
+    now: Timestamp,
+) -> Vec<String> {
+    let (mut imported, mut expiries) = (BTreeSet::new(), BTreeMap::new());
+    for body in bodies {
+        let name = ObjectName::of(body);
+        let expiry = text(&body["status"]["expirationTimestamp"]).parse::<Timestamp>();
+        if !body["metadata"]["labels"][IMPORT].is_null() {
+            imported.insert(name.namespace);
+        } else if format!("{}.{}", name.kind, name.group) == ACCOUNT
+            && name.name.starts_with(TOKEN_NAMES)
+        {
+            let latest = expiries.entry(name.namespace).or_insert(None);
+            *latest = expiry.ok().max(*latest);
+        }
+    }
+    let expired = imported.iter().filter_map(|cluster| {
+        let expiry = (*expiries.get(cluster)?).filter(|it| *it <= now)?;
+        Some(format!(
+            "the import token of managed cluster {cluster} expired at {expiry}, so you must import that cluster by hand"
+        ))
+    });
+    expired.collect()
 }
 
 fn has_kind(rule: &Match, kind: &Kind) -> bool {

@@ -1,6 +1,7 @@
 //! Moves a backup's objects to the namespaces, storage classes and volumes of a restore. This reads no cluster.
 
-use super::relocation::{any_domain, move_reference};
+use super::relocation::{any_domain, move_reference, unpublish};
+use crate::hypershift;
 use crate::kinds::{CLAIM, Kind};
 use crate::object::{Object, ObjectName, text};
 use crate::portable::{ALL_SUBJECTS, RECLAIM_POLICY};
@@ -15,6 +16,8 @@ const OLD_CLASS: &str = "/metadata/annotations/volume.beta.kubernetes.io~1storag
 pub(super) struct Mapping {
     pub namespaces: BTreeMap<String, String>,
     pub classes: BTreeMap<String, String>,
+    /// Whether renamed objects stand beside their originals. An activation takes their place, and a standby is there to be activated.
+    pub is_second_copy: bool,
 }
 
 impl Mapping {
@@ -48,6 +51,7 @@ impl Mapping {
         Ok(Mapping {
             namespaces,
             classes: spec.storage_class_mapping.clone(),
+            is_second_copy: !spec.activate && !spec.sync_restore_with_new_backups,
         })
     }
 
@@ -120,6 +124,9 @@ impl Mapping {
             // The original may hold them in the same cluster.
             "Service" if has_moved => {
                 object.remove(&["spec", "healthCheckNodePort"]);
+                if self.is_second_copy {
+                    unpublish(&mut object);
+                }
                 for port in object.items_mut(&["spec", "ports"]) {
                     port.remove("nodePort");
                 }
@@ -134,6 +141,7 @@ impl Mapping {
                     .for_each(|it| self.change_class(it));
             }
             CLAIM => self.change_class(&mut object.body),
+            hypershift::HOSTED_CLUSTER => object.annotate(hypershift::RESTORED, ""),
             _ => {}
         }
         Some(object)

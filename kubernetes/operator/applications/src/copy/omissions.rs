@@ -5,9 +5,10 @@ use super::survey::{Side, Task};
 use crate::inventory::Inventory;
 use crate::kinds::{Kind, Origin};
 use crate::object::Object;
-use crate::{claims, collect, hypershift, workload};
+use crate::{claims, collect, hypershift, references, workload};
 use isthmus_resources::Error;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// `others` are the kinds that the cluster which is read serves, and that the copy does not take.
@@ -39,12 +40,33 @@ pub(super) async fn list(
     changes.extend(
         neighbours.map(|it| Change::skip(it, "its control plane's namespace is not selected")),
     );
+    let stranded = collect::stranded(&from.objects, selection).into_iter();
+    let why = "its owner is not copied; create that in the other cluster, or register this kind";
+    changes.extend(stranded.map(|it| Change::skip(it, why)));
+    changes.extend(missing(task, from));
     for (kind, why) in from.objects.unreadable.iter().chain(&left.unreadable) {
         let all = Object::new(kind, json!({"metadata": {"name": "*"}}));
         let why = format!("its objects, if there are any, can't be listed: {why}");
         changes.push(Change::skip(&all, &why));
     }
     Ok(changes)
+}
+
+/// The objects that a selected workload needs, and that don't exist.
+fn missing(task: Task<'_>, from: &Side) -> Vec<Change> {
+    let (mut changes, mut named) = (Vec::new(), BTreeSet::new());
+    for user in collect::objects(&from.objects, task.selection) {
+        for reference in references::missing(user, &from.objects) {
+            let kind = from.kinds.iter().find(|it| it.id == reference.id);
+            if let Some(kind) = kind.filter(|_| named.insert((user.namespace(), reference))) {
+                let name =
+                    json!({"metadata": {"namespace": user.namespace(), "name": reference.name}});
+                let why = format!("it does not exist, but {} needs it", user.full_name());
+                changes.push(Change::skip(&Object::new(kind, name), &why));
+            }
+        }
+    }
+    changes
 }
 
 fn reason(task: Task<'_>, object: &Object) -> Option<&'static str> {

@@ -10,9 +10,10 @@ use super::{ports, purge, receipts};
 use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
 use crate::object::{Object, ObjectName};
 use crate::selection::Selection;
-use crate::store::together;
-use crate::{collect, cron, inventory};
+use crate::store::{self, together};
+use crate::{collect, cron, hypershift, inventory};
 use futures_util::FutureExt;
+use isthmus_resources::marks::MIGRATED;
 use isthmus_resources::{Cluster, Error};
 
 /// Objects that are written at once.
@@ -58,6 +59,29 @@ pub async fn run(
 /// # Errors
 /// If the cluster can't be read.
 pub async fn selected(cluster: &Cluster, selection: &Selection) -> Result<Vec<ObjectName>, Error> {
+    let objects = read_selected(cluster, selection).await?;
+    Ok(objects.iter().map(Object::full_name).collect())
+}
+
+/// After a failback, the objects that were created at the destination have originals at the source. This marks them as copies, so that
+/// migrations replace and purge them, and a failover starts them.
+///
+/// # Errors
+/// If the cluster can't be read or written. A repeat finishes the work.
+pub async fn mark_as_copies(destination: &Cluster, selection: &Selection) -> Result<(), Error> {
+    let mark = |object: &mut Object| {
+        object.annotate(MIGRATED, "true");
+        Ok(())
+    };
+    for object in read_selected(destination, selection).await? {
+        if !object.is_copy() && (object.kind.namespaced || object.id() == VOLUME) {
+            store::edit(destination, &object, &mark).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn read_selected(cluster: &Cluster, selection: &Selection) -> Result<Vec<Object>, Error> {
     let mut kinds = Kind::all(&inventory::registrations(cluster).await?);
     if selection.spec.include_custom_resources {
         kinds.extend(inventory::others(cluster, &kinds).await?);
@@ -68,7 +92,7 @@ pub async fn selected(cluster: &Cluster, selection: &Selection) -> Result<Vec<Ob
     let mut objects = collect::objects(&side.objects, selection);
     objects.sort_by_key(|it| rank(it) as u8);
     let all = volumes.chain(claims.iter().map(|it| it.0)).chain(objects);
-    Ok(all.map(Object::full_name).collect())
+    Ok(all.cloned().collect())
 }
 
 pub(super) async fn carry_out(task: Task<'_>) -> Result<Vec<Change>, Error> {
@@ -141,6 +165,7 @@ pub(super) fn rank(object: &Object) -> Rank {
         "ServiceAccount" | "Role" | "ClusterRole" | "PriorityClass" => Rank::Rights,
         "ResourceQuota" | "LimitRange" => Rank::Guards,
         "ValidatingWebhookConfiguration" | "MutatingWebhookConfiguration" => Rank::Guards,
+        "Secret" if hypershift::needs_node_pool(object) => Rank::Guards,
         _ if object.kind.is_workload()
             || object.kind.is_registered()
             || object.kind.origin == Origin::Found =>

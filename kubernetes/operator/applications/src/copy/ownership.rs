@@ -13,11 +13,15 @@ pub struct Owner {
 }
 
 impl Owner {
+    /// The start of the names of all restores' volumes.
+    pub const VOLUMES: &str = "restore-";
+
     /// The start of the names of the volumes that the restore with this uid creates.
     #[must_use]
     pub fn volume_prefix(uid: &str) -> String {
         format!(
-            "restore-{:.20}-",
+            "{}{:.20}-",
+            Owner::VOLUMES,
             blake3::hash(uid.as_bytes()).to_hex().as_str()
         )
     }
@@ -29,6 +33,11 @@ impl Owner {
 
     pub(super) fn owns(&self, object: &Object) -> bool {
         writer(object) == Some(&self.uid)
+    }
+
+    /// Whether any restore has written it.
+    pub(super) fn has_written(object: &Object) -> bool {
+        writer(object).is_some()
     }
 
     pub(super) fn is_of_series(&self, object: &Object) -> bool {

@@ -101,7 +101,9 @@ fn is_outdated(
     refused: &[&Object],
 ) -> bool {
     let twin = from.twin(holder);
-    if protection(task, holder).is_some() || twin.is_some_and(|twin| share_a_port(twin, source)) {
+    if protection(task, holder, holder).is_some()
+        || twin.is_some_and(|twin| share_a_port(twin, source))
+    {
         return false;
     }
     if !task.is_back() {

@@ -28,7 +28,12 @@ pub(super) fn choose<'a>(
     let mut gone = collect::objects(&to.objects, selection);
     if task.is_back() {
         gone.retain(|object| is_gone(object, object.namespace()));
-        return choose_originals(task, from, gone);
+        let (purged, mut kept) = choose_originals(task, from, gone);
+        let claims = collect::claims(&to.objects, selection).into_iter();
+        let why = "the other cluster lacks it, and a failback deletes no claim; delete it if you don't want it";
+        let claims = claims.filter(|(claim, _)| is_gone(claim, claim.namespace()));
+        kept.extend(claims.map(|(claim, _)| Change::skip(claim, why)));
+        return (purged, kept);
     }
     if !selection.spec.purge_deleted_resources {
         return (Vec::new(), Vec::new());

@@ -9,7 +9,7 @@ pub(super) fn exceeds(one: &Value, other: &Value) -> bool {
         .is_some_and(|(one, other)| one > other)
 }
 
-fn bytes(size: &Value) -> Option<f64> {
+pub(super) fn bytes(size: &Value) -> Option<f64> {
     let Some(text) = size.as_str() else {
         return size.as_f64();
     };

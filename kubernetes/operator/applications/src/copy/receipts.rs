@@ -5,13 +5,15 @@
 //! originals that arrived, by the start of their uids' hashes.
 
 use super::survey::Task;
+use crate::claims::Claim;
 use crate::inventory::Inventory;
+use crate::kinds::Kind;
 use crate::object::Object;
 use crate::portable::{COPIED, ORIGIN};
 use crate::selection::read_namespaces;
 use crate::store::{self, READERS, together};
 use futures_util::FutureExt;
-use isthmus_resources::Error;
+use isthmus_resources::{Cluster, Error};
 use std::collections::{BTreeMap, BTreeSet};
 
 const RECEIPT_DIGITS: usize = 10;
@@ -22,6 +24,34 @@ const RECEIPTS_MAX: usize = 8000;
 pub(super) fn has_arrived(original: &Object, namespace: &Object) -> bool {
     let (list, receipt) = (namespace.annotation(COPIED), receipt(original));
     list.is_some_and(|list| list.split(' ').any(|entry| entry == receipt))
+}
+
+/// Whether this original had reached the destination. If that now has another object of its name, a failback may replace the original.
+pub(super) async fn has_reached(destination: &Cluster, original: &Object) -> Result<bool, Error> {
+    let namespace = store::get(destination, &Kind::namespace(), "", original.namespace()).await?;
+    Ok(namespace.is_some_and(|it| has_arrived(original, &it)))
+}
+
+/// Whether a failback would replace this claim of the source, if the destination's claim of that name has another volume.
+///
+/// # Errors
+/// If a cluster can't be read.
+pub async fn is_replaced_by_failback(
+    source: &Cluster,
+    destination: &Cluster,
+    claim: &Claim,
+) -> Result<bool, Error> {
+    let (
+        kind,
+        Claim {
+            namespace, name, ..
+        },
+    ) = (Kind::claim(), claim);
+    let copy = store::get(destination, &kind, namespace, name).await?;
+    match copy.and(store::get(source, &kind, namespace, name).await?) {
+        Some(original) => has_reached(destination, &original).await,
+        None => Ok(false),
+    }
 }
 
 /// Why nothing may be purged, if a namespace of the source was made anew. Then the copies may be all that is left.

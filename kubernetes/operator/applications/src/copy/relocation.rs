@@ -1,23 +1,15 @@
 //! Adapts a capture to another place: to another storage cluster, or to the namespaces and clones of a test.
 
 use super::capture::Capture;
+use super::hub;
 use crate::collect::handle;
-use crate::hypershift;
 use crate::kinds::{CLAIM, VOLUME};
 use crate::object::{Object, text};
+use crate::passive::Reach;
+use crate::selection::is_skipped;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// They would take the real application's traffic.
-const ROUTES: [&str; 7] = [
-    "Ingress",
-    "Route",
-    "HTTPRoute",
-    "GRPCRoute",
-    "Gateway",
-    "VirtualService",
-    "DNSEndpoint",
-];
 /// The fields of a Service that expose it outside its cluster.
 const EXPOSURE: [&str; 7] = [
     "externalIPs",
@@ -47,13 +39,16 @@ impl Capture {
 
     /// Moves it to other namespaces, which get this annotation, and onto other volumes. `volumes` has the new name of each
     /// PersistentVolume, which is also its handle. Nothing of the result is cluster-wide or reachable from outside.
+    ///
+    /// Also returns the objects that were left out although the application may need them.
     #[must_use]
     pub fn for_test(
         mut self,
         namespaces: &BTreeMap<String, String>,
         volumes: &BTreeMap<String, String>,
         (key, value): (&str, &str),
-    ) -> Capture {
+    ) -> (Capture, Vec<String>) {
+        let mut left_out = Vec::new();
         self.origins.side.objects.rewrite(|mut object| {
             match object.id() {
                 "Namespace" => {
@@ -82,9 +77,13 @@ impl Capture {
                     .into_iter()
                     .for_each(|it| move_reference(it, namespaces)),
                 "Service" => hide(&mut object),
-                // A second HostedCluster would manage the real machines, and destroy them with the test.
-                _ if hypershift::has_kind(&object.kind) => return None,
-                _ if ROUTES.contains(&object.kind.name.as_str()) => return None,
+                _ if Reach::of(&object).is_some() || hub::is_activation_data(&object) => {
+                    return None;
+                }
+                _ if self.unstoppable.contains(object.uid()) => {
+                    left_out.extend((!is_skipped(&object)).then(|| object.full_name().to_string()));
+                    return None;
+                }
                 _ => {}
             }
             object.set(
@@ -93,7 +92,7 @@ impl Capture {
             );
             Some(object)
         });
-        self
+        (self, left_out)
     }
 }
 
@@ -115,14 +114,19 @@ pub(super) fn move_reference(
     }
 }
 
+/// Keeps a Service's name out of the DNS outside its cluster.
+pub(super) fn unpublish(service: &mut Object) {
+    service.retain_keys(&["metadata", "annotations"], |key| {
+        !key.starts_with("external-dns.")
+    });
+}
+
 fn hide(service: &mut Object) {
     if matches!(service.text(&["spec", "type"]), "NodePort" | "LoadBalancer") {
         service.set(&["spec", "type"], "ClusterIP");
     }
     service.retain_keys(&["spec"], |key| !EXPOSURE.contains(&key));
-    service.retain_keys(&["metadata", "annotations"], |key| {
-        !key.starts_with("external-dns.")
-    });
+    unpublish(service);
     for port in service.items_mut(&["spec", "ports"]) {
         port.remove("nodePort");
     }

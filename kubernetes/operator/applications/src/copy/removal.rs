@@ -1,6 +1,7 @@
 //! Deleting an object without taking a claim or a volume's data with it.
 
 use super::change::Failure;
+use super::ownership::Owner;
 use super::survey::{Task, started};
 use crate::claims::{self, is_retained};
 use crate::collect::holder;
@@ -35,6 +36,11 @@ pub(super) async fn remove(task: Task<'_>, object: &Object) -> Result<(), Failur
         refuse_unless_harmless(task, object).await?;
     } else if object.kind.namespaced {
         dependents = spare_claims(task, object).await?;
+    }
+    // A restore links its objects to their owners again, if the backup still has those.
+    let restored = task.restore.iter().flat_map(|it| it.existing.all());
+    for dependent in restored.filter(|it| it.is_owned_by(object) && Owner::has_written(it)) {
+        store::edit(cluster, dependent, &|it| disown(it, object)).await?;
     }
     // Their finalizers would clean up infrastructure that the other cluster uses.
     let is_restored = task.restore.is_some() && object.kind.is_custom() && object.id() != MACHINE;
@@ -104,16 +110,10 @@ async fn refuse_unless_harmless(task: Task<'_>, object: &Object) -> Result<(), F
 async fn spare_claims(task: Task<'_>, owner: &Object) -> Result<PropagationPolicy, Error> {
     let cluster = &task.route.to;
     let claims = store::list(cluster, &Kind::claim(), &[owner.namespace().to_owned()]).await?;
-    let disown = |claim: &mut Object| {
-        let mut owners = claim.owners().to_vec();
-        owners.retain(|link| link["uid"] != owner.uid());
-        claim.set_items(&["metadata", "ownerReferences"], owners);
-        Ok(())
-    };
     let mut dependents = PropagationPolicy::Background;
     for claim in &claims {
         if claim.is_owned_by(owner) {
-            store::edit(cluster, claim, &disown).await?;
+            store::edit(cluster, claim, &|it| disown(it, owner)).await?;
         }
         // A machine owns its claims through DataVolumes, which we can't disown. An original's volume may be deleted
         // with its claim.
@@ -123,6 +123,14 @@ async fn spare_claims(task: Task<'_>, owner: &Object) -> Result<PropagationPolic
         }
     }
     Ok(dependents)
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "an edit may fail")]
+fn disown(dependent: &mut Object, owner: &Object) -> Result<(), Error> {
+    let mut owners = dependent.owners().to_vec();
+    owners.retain(|link| link["uid"] != owner.uid());
+    dependent.set_items(&["metadata", "ownerReferences"], owners);
+    Ok(())
 }
 
 async fn drop_finalizers(

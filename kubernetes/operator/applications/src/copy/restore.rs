@@ -1,18 +1,20 @@
 //! Writes a backup's objects to a cluster, with the same code as a migration.
 //!
 //! ```text
-//! plan > (the caller fills the volumes) > stop what is replaced > groundwork > claims > the rest > clean-up > start
+//! plan > rehearse > (the caller fills the volumes) > stop what is replaced > rehearse > groundwork > claims > the rest > clean-up > start
 //! ```
 //!
 //! Invariants:
 //! - Workloads arrive stopped.
 //! - A replaced claim's volume is kept, unless the same restore has created it.
-//! - Outside the admin namespace, only that namespace's objects and the restore's own volumes are written.
+//! - Outside the admin namespace, only that namespace's objects and the restore's own volumes are written, and none that grants rights.
 //!
-//! Reading order: `plan`, `cleanup`, `writing`, `workloads`.
+//! Reading order: `plan`, `limits`, `rehearsal`, `cleanup`, `writing`, `workloads`.
 
 mod cleanup;
+mod limits;
 mod plan;
+mod rehearsal;
 mod workloads;
 mod writing;
 

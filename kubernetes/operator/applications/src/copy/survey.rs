@@ -8,7 +8,7 @@ use crate::inventory::{self, Inventory};
 use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
 use crate::object::{Object, text};
 use crate::selection::{Selection, read_namespaces};
-use crate::{collect, workload};
+use crate::{collect, passive, references, store, workload};
 use isthmus_resources::{ApplicationRegistration, Cluster, Error};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,15 @@ pub(super) struct Task<'a> {
     /// Stands in for the cluster that is read.
     pub capture: Option<&'a Capture>,
     /// Set if the objects come from a backup.
-    pub restore: Option<&'a Owner>,
+    pub restore: Option<Restore<'a>>,
+}
+
+/// The restore that a task is for.
+#[derive(Clone, Copy)]
+pub(super) struct Restore<'a> {
+    pub owner: &'a Owner,
+    /// The cluster's objects of the backup's kinds.
+    pub existing: &'a Inventory,
 }
 
 impl<'a> Task<'a> {
@@ -39,7 +47,7 @@ impl<'a> Task<'a> {
     /// Whether an earlier run of the same kind has written this object.
     pub fn has_written(self, object: &Object) -> bool {
         self.restore
-            .map_or_else(|| object.is_copy(), |it| it.owns(object))
+            .map_or_else(|| object.is_copy(), |it| it.owner.owns(object))
     }
 
     pub fn is_plan(self) -> bool {
@@ -110,6 +118,15 @@ pub(super) async fn read_origins(task: Task<'_>) -> Result<Origins, Error> {
     })
 }
 
+/// The uids of the objects in the route's first cluster that run pods, and can't be stopped.
+pub(super) async fn unstoppable(task: Task<'_>, from: &Side) -> Result<BTreeSet<String>, Error> {
+    let mut pods = Vec::new();
+    if from.objects.all().any(|it| it.kind.is_custom()) {
+        pods = store::list(&task.route.from, &Kind::pod(), &task.selection.namespaces).await?;
+    }
+    Ok(passive::unstoppable_owners(&from.objects, &pods))
+}
+
 /// Both clusters. The changes name what stays behind.
 pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side, Vec<Change>), Error> {
     let (route, selection) = (task.route, task.selection);
@@ -141,6 +158,7 @@ pub(super) async fn survey(task: Task<'_>) -> Result<(Side, Side, Vec<Change>), 
     let (inner, outer): (Vec<_>, Vec<_>) = kinds.iter().cloned().partition(|kind| kind.namespaced);
     let mut objects = Inventory::read(&route.to, &inner, &selection.namespaces).await?;
     objects.absorb(Inventory::read(task.admin(), &outer, &[]).await?);
+    references::follow(&mut objects, selection);
     if !task.is_back() {
         refuse_if_running(&from.objects, &objects)?;
     }
@@ -170,6 +188,7 @@ pub(super) async fn read_from(
     for namespace in namespaces.into_iter().flatten() {
         objects.insert(namespace);
     }
+    references::follow(&mut objects, selection);
     Ok(Side { kinds, objects })
 }
 

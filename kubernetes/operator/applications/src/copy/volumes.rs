@@ -36,7 +36,7 @@ pub(super) async fn copy(
     let claim = &claim;
     let bound = Bound { claim, volume };
     let takes_claim = task.selection.takes_kind(&claim.kind);
-    if let Some(why) = (to.twin(claim)).and_then(|existing| protection(task, existing)) {
+    if let Some(why) = (to.twin(claim)).and_then(|existing| protection(task, claim, existing)) {
         return Ok(vec![Done::skip(claim, why)]);
     }
     let mut done = Vec::new();
@@ -66,7 +66,7 @@ pub(super) async fn copy(
     Ok(done)
 }
 
-/// Gives a claim those of its owners that were copied, under the uids that they have in the other cluster.
+/// Gives an object those of its owners that were copied, under the uids that they have in the other cluster.
 /// Says whether that changed it.
 pub(super) async fn link_owners(
     task: Task<'_>,
@@ -76,8 +76,12 @@ pub(super) async fn link_owners(
 ) -> Result<bool, Error> {
     let mut links = Vec::new();
     for link in source.owners() {
-        let owner = copied.iter().find(|owner| link["uid"] == owner.uid());
-        let owner = owner.filter(|owner| !crate::cloudnativepg::adopts_claims(owner));
+        // A backup may name any owner, and one in another namespace would count as deleted.
+        let is_near = |it: &&&Object| ["", source.namespace()].contains(&it.namespace());
+        let mut copied = copied.iter().filter(is_near);
+        let owner = copied.find(|owner| link["uid"] == owner.uid());
+        let owner =
+            owner.filter(|it| source.id() != CLAIM || !crate::cloudnativepg::adopts_claims(it));
         if let Some(twin) = owner.and_then(|owner| to.twin(owner)) {
             links.push(link_to(twin, link));
         }
@@ -114,6 +118,7 @@ pub(super) async fn relink_owners(
 fn link_to(owner: &Object, original: &Value) -> Value {
     let mut link = original.clone();
     link["uid"] = json!(owner.uid());
+    link["name"] = json!(owner.name());
     if let Some(fields) = link.as_object_mut() {
         fields.remove("blockOwnerDeletion");
     }

@@ -1,9 +1,9 @@
 //! Bringing one object up to date in the other cluster.
 
-use super::arrival::{Arrival, is_as_copied, is_copy_of, needs_replacement};
+use super::arrival::{Arrival, HEALTH_PORT, is_as_copied, is_copy_of, needs_replacement};
 use super::change::{Change, Failure, Verb};
-use super::removal;
 use super::survey::{Task, started};
+use super::{receipts, removal};
 use crate::collect::is_selected_subject;
 use crate::kinds::{CLAIM, VOLUME};
 use crate::object::Object;
@@ -80,10 +80,19 @@ pub(super) async fn try_put(
 }
 
 /// Why an object of the cluster that is written must stay as it is.
-pub(super) fn protection(task: Task<'_>, existing: &Object) -> Option<&'static str> {
+pub(super) fn protection(
+    task: Task<'_>,
+    source: &Object,
+    existing: &Object,
+) -> Option<&'static str> {
+    let is_admitted = || {
+        let mut original = existing.clone();
+        original.is_needed |= source.is_needed && !task.selection.has_labels(source);
+        task.selection.admits(&original)
+    };
     if is_skipped(existing) {
         Some("in the other cluster it is marked skip-resource, so it is left as it is")
-    } else if task.is_back() && existing.kind.namespaced && !task.selection.admits(existing) {
+    } else if task.is_back() && existing.kind.namespaced && !is_admitted() {
         Some("the selectors leave out its original, so that is left as it is")
     } else {
         None
@@ -106,7 +115,17 @@ async fn create(task: Task<'_>, mut arrival: Arrival, verb: Verb) -> Result<Done
     if let Some(stamp) = task.stamp {
         arrival.stamp(task, stamp);
         check_switches_stay(task, &arrival.object).await?;
-        let written = store::create(task.target(&arrival.object.kind), &arrival.object).await?;
+        let target = task.target(&arrival.object.kind);
+        let written = match store::create(target, &arrival.object).await {
+            // Only the cluster's own load balancer uses this port, so any other will do.
+            Err(error) if error.to_string().contains("requested HealthCheck NodePort") => {
+                arrival.object.remove(HEALTH_PORT);
+                let note = "healthCheckNodePort is taken, so it gets another one";
+                arrival.notes.push(note.to_owned());
+                store::create(target, &arrival.object).await?
+            }
+            created => created?,
+        };
         object = Some(with_status(task, written, &arrival.object).await?);
     }
     let change = Change::new(&arrival.object, verb, arrival.notes);
@@ -132,7 +151,7 @@ async fn check_switches_stay(task: Task<'_>, object: &Object) -> Result<(), Fail
 }
 
 async fn update(task: Task<'_>, source: &Object, existing: &Object) -> Result<Done, Failure> {
-    if let Some(why) = protection(task, existing) {
+    if let Some(why) = protection(task, source, existing) {
         return Ok(Done::skip(source, why));
     }
     if workload::is_activated(existing) {
@@ -226,9 +245,17 @@ async fn replace(
     existing: &Object,
     refusal: Option<Error>,
 ) -> Result<Done, Failure> {
-    if source.id() == VOLUME
-        || (source.id() == CLAIM && (task.is_back() || !task.has_written(existing)))
-    {
+    let must_stay = match source.id() {
+        VOLUME => true,
+        // A restore at the destination gives a claim another volume. The original's volume is retained.
+        CLAIM if task.is_back() => {
+            !needs_replacement(source, existing)
+                || !receipts::has_reached(&task.route.from, existing).await?
+        }
+        CLAIM => !task.has_written(existing),
+        _ => false,
+    };
+    if must_stay {
         let why = if existing.is_being_deleted() {
             "it is being deleted in the other cluster; try again when it is gone".to_owned()
         } else {

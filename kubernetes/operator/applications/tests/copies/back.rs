@@ -3,7 +3,7 @@
 use crate::manifests::*;
 use crate::sites::*;
 use crate::volumes::{assert_bound, grow, sizes};
-use isthmus_applications::copy::{Direction, Verb};
+use isthmus_applications::copy::{self, Direction, Verb};
 use serde_json::{Value, json};
 
 /// The source and the destination after a failover.
@@ -150,6 +150,7 @@ fn only_originals_whose_copies_were_deleted_are_purged() {
         named(&changes, Verb::Purge),
         ["configmap blue/plain", "deployment blue/web"]
     );
+    assert!(said(&changes, "persistentvolumeclaim blue/data").contains("deletes no claim"));
     assert!(source.has("ConfigMap", "never-copied") && !source.has("ConfigMap", "plain"));
     assert!(
         source.read("PersistentVolumeClaim", "data")["metadata"]["deletionTimestamp"].is_null()
@@ -298,4 +299,34 @@ fn a_volume_comes_back_grown_even_if_its_claim_may_not_grow() {
     let changes = fail_back(&destination, &source, &blue());
     assert!(said(&changes, "persistentvolumeclaim blue/data").contains("does not allow expansion"));
     assert_eq!(sizes(&source), ["1Gi", "2Gi"]);
+}
+
+#[test]
+fn a_claim_that_got_another_volume_at_the_destination_comes_back_with_it() {
+    let retained = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
+    let (source, destination) = failed_over(&[with(volume("data"), retained), claim("data")]);
+    destination.erase("PersistentVolumeClaim", "data");
+    destination.add(&[
+        with(
+            volume("new"),
+            json!({"spec": {"claimRef": {"name": "data"}}}),
+        ),
+        with(claim("data"), json!({"spec": {"volumeName": "pv-new"}})),
+    ]);
+    fail_back(&destination, &source, &blue());
+    let claim = source.read("PersistentVolumeClaim", "data");
+    assert_eq!(claim["spec"]["volumeName"], "pv-new");
+    assert!(source.has("PersistentVolume", "pv-data"));
+}
+
+#[test]
+fn an_object_that_was_created_at_the_destination_is_purged_after_its_original() {
+    let (source, destination) = failed_over(&[]);
+    destination.add(&[settings("born-there", "")]);
+    fail_back(&destination, &source, &blue());
+    wait(copy::mark_as_copies(&destination.cluster, &blue())).unwrap();
+    source.erase("ConfigMap", "born-there");
+    let purging = selection(json!({"purgeDeletedResources": true}));
+    migrate(&source, &destination, &purging);
+    assert!(!destination.has("ConfigMap", "born-there"));
 }

@@ -8,6 +8,7 @@ mod manifests;
 mod omissions;
 mod ports;
 mod purge;
+mod references;
 mod rules;
 mod scale;
 mod sites;

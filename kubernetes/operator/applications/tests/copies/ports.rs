@@ -64,3 +64,25 @@ fn an_original_loses_its_node_port_only_if_it_is_purged() {
     );
     assert_eq!(port(&source, "new"), 30001);
 }
+
+#[test]
+fn a_health_check_whose_port_is_taken_gets_another_one_and_keeps_it() {
+    let local = json!({"spec": {"externalTrafficPolicy": "Local", "healthCheckNodePort": 30002}});
+    let source = Site::with(&[with(exposed("web", 30001), local)]);
+    let destination = Site::with(&[exposed("theirs", 30002)]);
+    let check = |site: &Site| site.read("Service", "web")["spec"]["healthCheckNodePort"].take();
+    let changes = migrate(&source, &destination, &blue());
+    assert!(said(&changes, "service blue/web").contains("healthCheckNodePort"));
+    let given = check(&destination);
+    assert!(given.is_u64() && given != 30002, "{given}");
+
+    let labels = json!({"metadata": {"labels": {"changed": "yes"}}});
+    source.change("Service", "web", labels);
+    migrate(&source, &destination, &blue());
+    assert_eq!(check(&destination), given);
+    let labels = json!({"metadata": {"labels": {"changed": "again"}}});
+    destination.change("Service", "web", labels);
+    destination.erase("Service", "theirs");
+    fail_back(&destination, &source, &blue());
+    assert_eq!(check(&source), 30002);
+}

@@ -22,19 +22,37 @@ pub struct Pace {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the policy's fields say it")]
 pub enum Rhythm {
-    Interval { minutes: i64 },
-    Daily { time: Time },
-    Weekly { day: Weekday, time: Time },
-    Monthly { date: i8, time: Time },
+    Interval {
+        minutes: i64,
+    },
+    Daily {
+        time: Time,
+    },
+    Weekly {
+        day: Weekday,
+        time: Time,
+    },
+    Monthly {
+        date: i8,
+        time: Time,
+    },
+    /// `next` is the expression's first time after the last run, if there was one.
+    Cron {
+        next: Option<Timestamp>,
+        gap_seconds: i64,
+    },
 }
 
 impl Pace {
-    pub(super) fn new(rhythm: Rhythm, retain: i64) -> Pace {
+    /// With its rhythm's default for a `retain` of 0.
+    #[must_use]
+    pub fn new(rhythm: Rhythm, retain: i64) -> Pace {
         let default = match rhythm {
             Rhythm::Interval { .. } => 10,
             Rhythm::Daily { .. } => 30,
             Rhythm::Weekly { .. } => 7,
             Rhythm::Monthly { .. } => 12,
+            Rhythm::Cron { .. } => RETAIN_MAX,
         };
         let retain = usize::try_from(retain).ok().filter(|retain| *retain > 0);
         Pace {
@@ -54,6 +72,7 @@ impl Rhythm {
             Rhythm::Daily { .. } => DAY,
             Rhythm::Weekly { .. } => 7 * DAY,
             Rhythm::Monthly { .. } => 31 * DAY,
+            Rhythm::Cron { gap_seconds, .. } => *gap_seconds,
         }
     }
 
@@ -65,6 +84,7 @@ impl Rhythm {
             Rhythm::Daily { .. } => "Daily",
             Rhythm::Weekly { .. } => "Weekly",
             Rhythm::Monthly { .. } => "Monthly",
+            Rhythm::Cron { .. } => "Cron",
         }
     }
 
@@ -76,6 +96,9 @@ impl Rhythm {
         if let Rhythm::Interval { minutes } = self {
             return last.is_none_or(|last| now.duration_since(last).as_mins() >= minutes);
         }
+        if let Rhythm::Cron { next, .. } = self {
+            return last.is_none() || next.is_some_and(|it| it <= now);
+        }
         // Yesterday's hour may reach past midnight.
         let today = zone.to_datetime(now).date();
         let days = today.yesterday().into_iter().chain([today]);
@@ -86,7 +109,7 @@ impl Rhythm {
 
     fn time_on(self, day: Date) -> Option<Time> {
         match self {
-            Rhythm::Interval { .. } => None,
+            Rhythm::Interval { .. } | Rhythm::Cron { .. } => None,
             Rhythm::Daily { time } => Some(time),
             Rhythm::Weekly { day: weekday, time } => (day.weekday() == weekday).then_some(time),
             Rhythm::Monthly { date, time } => {

@@ -2,13 +2,13 @@
 
 use super::content::{Archive, FORMAT, Index, path};
 use crate::copy::change::{Direction, Route};
-use crate::copy::survey::{Task, read_origins};
+use crate::copy::survey::{Task, read_origins, unstoppable};
 use crate::copy::{groundwork, hub};
 use crate::inventory::{self, Inventory};
 use crate::kinds::{CLAIM, Kind, VOLUME};
-use crate::object::{Object, text};
+use crate::object::{Object, ObjectName};
 use crate::selection::{Selection, is_skipped, names};
-use crate::{claims, collect, portable, store, workload};
+use crate::{claims, collect, portable, references, store, workload};
 use futures_util::FutureExt;
 use isthmus_resources::backup::{BackupSpec, ObjectInfo};
 use isthmus_resources::migration::Omission;
@@ -86,6 +86,7 @@ impl Archive {
             spec,
             selection,
             objects: Inventory::default(),
+            existing: BTreeSet::new(),
             index: Index::default(),
         };
         draft.note_silent_groups().boxed().await?;
@@ -98,6 +99,7 @@ impl Archive {
                 .absorb(hub::read(cluster, wanted).boxed().await?);
         }
         draft.filter().boxed().await?;
+        draft.note_missing();
         draft.add_volumes().boxed().await?;
         let groundwork = groundwork::read_for(cluster, &Vec::from_iter(draft.objects.all()))
             .boxed()
@@ -114,6 +116,8 @@ struct Draft<'a> {
     /// Without filters.
     selection: Selection,
     objects: Inventory,
+    /// The objects of its namespaces that exist, and that no filter of the spec has dropped.
+    existing: BTreeSet<ObjectName>,
     index: Index,
 }
 
@@ -157,17 +161,17 @@ impl Draft<'_> {
         };
         let origins = read_origins(task).await?;
         let all = &origins.side.objects;
-        let running = all
-            .all()
-            .filter(|it| it.kind.is_workload() || it.id() == CLAIM);
-        let owners =
-            BTreeSet::from_iter(running.flat_map(Object::owners).map(|it| text(&it["uid"])));
+        let unstoppable = unstoppable(task, &origins.side).await?;
+        self.existing.extend(all.all().map(Object::full_name));
         let claims = collect::claims(all, &selection).into_iter().map(|it| it.0);
-        for object in collect::objects(all, &selection).into_iter().chain(claims) {
-            if object.kind.is_custom()
-                && !object.kind.is_workload()
-                && owners.contains(object.uid())
-            {
+        let stranded = collect::stranded(all, &selection);
+        let taken = BTreeSet::from_iter(stranded.iter().map(|it| it.full_name()));
+        for object in [collect::objects(all, &selection), stranded]
+            .concat()
+            .into_iter()
+            .chain(claims)
+        {
+            if unstoppable.contains(object.uid()) {
                 self.index.unstoppable.insert(path(&object.full_name()));
             }
             if object.id() != "Job" || object.owners().is_empty() {
@@ -178,7 +182,7 @@ impl Draft<'_> {
         for change in origins
             .omissions
             .into_iter()
-            .filter(|it| it.object.name != "*")
+            .filter(|it| it.object.name != "*" && !taken.contains(&it.object))
         {
             self.index
                 .left_out
@@ -200,8 +204,12 @@ impl Draft<'_> {
         let mut used = BTreeSet::from_iter(self.selection.namespaces.clone());
         self.objects.rewrite(|object| {
             let name = object.full_name();
-            let is_wanted = takes(&object.kind)
-                && (named.is_empty() || named.iter().any(|it| name.is(it)))
+            let is_chosen =
+                takes(&object.kind) && (named.is_empty() || named.iter().any(|it| name.is(it)));
+            if !is_chosen {
+                self.existing.remove(&name);
+            }
+            let is_wanted = is_chosen
                 && (!object.kind.namespaced || namespaces.contains_key(object.namespace()))
                 && !is_excluded(&object)
                 && !is_skipped(&object)
@@ -233,6 +241,32 @@ impl Draft<'_> {
         Ok(())
     }
 
+    /// Names what its workloads need and it lacks, unless that is marked to be left out. A claim makes it partial, unless a filter chose so.
+    fn note_missing(&mut self) {
+        let has_filters =
+            !self.spec.resource_types.is_empty() || !self.spec.include_resources.is_empty();
+        let mut missing = BTreeMap::new();
+        for user in self.objects.all() {
+            for reference in references::missing(user, &self.objects) {
+                let name =
+                    json!({"metadata": {"namespace": user.namespace(), "name": reference.name}});
+                let named = Kind::named(reference.id).map(|it| Object::new(&it, name).full_name());
+                missing.extend(named.map(|it| (it, user.full_name())));
+            }
+        }
+        missing.retain(|name, _| !self.existing.contains(name));
+        for (name, user) in missing {
+            let why = format!("it does not exist or is not selected, but {user} needs it");
+            let (is_claim, it) = (name.kind == CLAIM, omission(name.into(), why));
+            let left_out = &mut self.index.left_out;
+            left_out.retain(|old| {
+                (&old.kind, &old.namespace, &old.name) != (&it.kind, &it.namespace, &it.name)
+            });
+            left_out.insert(if is_claim { 0 } else { left_out.len() }, it);
+            self.index.is_partial |= is_claim && !has_filters;
+        }
+    }
+
     /// Adds each claim's volume, and drops the claims that have none of our driver.
     async fn add_volumes(&mut self) -> Result<(), Error> {
         let mut storage = Inventory::read(self.cluster, &[Kind::volume()], &[]).await?;
@@ -261,6 +295,14 @@ impl Draft<'_> {
                             self.selection.driver
                         ),
                     );
+                }
+                // Any user can label a claim for a hub's backup. One that was never bound has no data to lose.
+                Err(why)
+                    if !self.selection.has_namespace(claim.namespace())
+                        && claim.text(&["spec", "volumeName"]).is_empty() =>
+                {
+                    let name = claim.full_name().into();
+                    self.index.left_out.push(omission(name, why));
                 }
                 Err(why) => self.lack(claim.full_name().into(), why),
             }
@@ -304,6 +346,14 @@ impl Draft<'_> {
             format: FORMAT,
             objects: bodies.len(),
             skip_service_update: self.spec.skip_service_update,
+            selection: Some(BackupSpec {
+                namespaces: self.selection.namespaces.clone(),
+                selectors: self.spec.selectors.clone(),
+                include_resources: self.spec.include_resources.clone(),
+                resource_types: self.spec.resource_types.clone(),
+                cluster_resources: self.spec.cluster_resources.clone(),
+                ..BackupSpec::default()
+            }),
             ..self.index
         };
         Archive { index, bodies }

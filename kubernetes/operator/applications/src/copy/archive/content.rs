@@ -10,6 +10,7 @@ use crate::claims::Claim;
 use crate::object::{ObjectName, group_name};
 use crate::store::segment;
 use isthmus_resources::Error;
+use isthmus_resources::backup::BackupSpec;
 use isthmus_resources::migration::Omission;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -42,6 +43,9 @@ pub(crate) struct Index {
     pub left_out: Vec<Omission>,
     pub is_partial: bool,
     pub skip_service_update: bool,
+    /// What was selected, with the namespaces by name. 0.3 did not record it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selection: Option<BackupSpec>,
 }
 
 impl Archive {
@@ -73,6 +77,18 @@ impl Archive {
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.index.is_partial
+    }
+
+    /// Makes it partial for a reason that only the caller knows.
+    pub fn add_omission(&mut self, omission: Omission) {
+        self.index.is_partial = true;
+        self.index.left_out.insert(0, omission);
+    }
+
+    /// A warning for each managed cluster whose import token has expired, so that a new hub can't import it.
+    #[must_use]
+    pub fn expired_tokens(&self, now: jiff::Timestamp) -> Vec<String> {
+        crate::copy::hub::expired_tokens(self.bodies.values(), now)
     }
 
     /// Whether the object existed at the time of the backup, or may have.

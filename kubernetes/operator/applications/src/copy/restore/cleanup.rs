@@ -1,19 +1,24 @@
-//! Deletes the objects that an earlier restore has written and the backup lacks. Namespaces, definitions and classes stay.
+//! Deletes the objects that the backup lacks: those that an earlier restore has written, or on request all that it would have selected.
+//! Namespaces, definitions and classes stay.
 
+use super::limits::beyond_tenant;
 use super::plan::{Plan, Request, is_groundwork, outcome};
 use crate::claims::{self, Claim};
 use crate::collect::holder;
+use crate::copy::archive::Archive;
 use crate::copy::change::{Change, Failure, Verb};
+use crate::copy::mapping::Mapping;
 use crate::copy::removal;
 use crate::inventory::{self, Inventory};
-use crate::kinds::{CLAIM, Kind, VOLUME};
-use crate::object::{Object, text};
+use crate::kinds::{CLAIM, Kind, Origin, VOLUME};
+use crate::object::{Object, ObjectName, text};
 use crate::portable::RESTORED;
-use crate::selection::is_skipped;
+use crate::selection::{is_skipped, read_namespaces};
 use crate::store::{self, CONFLICTS_MAX};
+use futures_util::FutureExt;
 use isthmus_resources::Error;
 use isthmus_resources::backup::{ObjectOutcome, Outcome};
-use isthmus_resources::restore::Cleanup;
+use isthmus_resources::restore::{CLEANUP_ALL_CONFIRMED, Cleanup};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::iter::successors;
@@ -21,19 +26,52 @@ use std::iter::successors;
 /// Owners may form a circle.
 const OWNERS_DEEP_MAX: usize = 8;
 
+/// Refuses a full clean-up that is not confirmed, or whose extent is not known.
+pub(super) fn check(request: Request<'_>, mapping: &Mapping) -> Result<(), Error> {
+    let why = if request.spec.cleanup_before_restore != Some(Cleanup::CleanupAll) {
+        return Ok(());
+    } else if !request.may_clean_all && !request.spec.dry_run {
+        format!(
+            "it also deletes what users have created; see a dry run, and then annotate the restore with {CLEANUP_ALL_CONFIRMED}=true"
+        )
+    } else if mapping.renames() || !request.spec.include_resources.is_empty() {
+        "it works only for a whole backup under its own names; use CleanupRestored".to_owned()
+    } else if request.archive.index.selection.is_none() {
+        "this backup does not record what it has selected; take a new one, or use CleanupRestored"
+            .to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Error::Refused(format!("CleanupAll: {why}")))
+}
+
 impl Plan<'_> {
     pub(super) async fn clean_up(&self) -> Result<Vec<ObjectOutcome>, Error> {
         let spec = self.request.spec;
+        let cleanup =
+            spec.cleanup_before_restore
+                .unwrap_or(match spec.sync_restore_with_new_backups {
+                    true => Cleanup::CleanupRestored,
+                    false => Cleanup::None,
+                });
+        let mut surplus = match cleanup {
+            Cleanup::None => Inventory::default(),
+            _ => self.restored().await?,
+        };
         let mut outcomes = Vec::new();
-        if spec
-            .cleanup_before_restore
-            .map_or(spec.sync_restore_with_new_backups, |it| {
-                it == Cleanup::CleanupRestored
-            })
-        {
-            for object in self.surplus().await? {
-                outcomes.push(self.purge(&object).await?);
+        // A hub that takes over again still has the objects that were deleted while it was away.
+        if cleanup == Cleanup::CleanupAll || spec.activate || spec.sync_restore_with_new_backups {
+            for object in self.unrestored().boxed().await? {
+                if cleanup == Cleanup::CleanupAll {
+                    surplus.insert(object);
+                } else if surplus.twin(&object).is_none() {
+                    let why = "the backup lacks it, and it stays; CleanupAll would delete it";
+                    outcomes.push(outcome(object.full_name(), Outcome::Initial, why));
+                }
             }
+        }
+        for object in in_order(&surplus) {
+            outcomes.push(self.purge(object).await?);
         }
         for volume in self.existing.of(VOLUME) {
             let is_needed = self
@@ -114,11 +152,23 @@ impl Plan<'_> {
         ))
     }
 
-    /// Dependents come before their owners, or the garbage collector would run their finalizers. Claims come last, after the workloads that use them.
-    async fn surplus(&self) -> Result<Vec<Object>, Error> {
+    /// Whether the clean-up may delete the object.
+    fn is_surplus(&self, object: &Object) -> bool {
+        let Request {
+            archive, tenant, ..
+        } = self.request;
+        !is_groundwork(&object.kind)
+            && object.id() != VOLUME
+            && !is_skipped(object)
+            && !object.is_being_deleted()
+            && (tenant.is_none() || beyond_tenant(object, true).is_none())
+            && !archive.may_have_had(&self.mapping.original(object.full_name()))
+    }
+
+    /// The surplus that restores of the same series have written.
+    async fn restored(&self) -> Result<Inventory, Error> {
         let Request {
             cluster,
-            archive,
             owner,
             tenant,
             ..
@@ -129,25 +179,65 @@ impl Plan<'_> {
             (it.namespaced || tenant.is_none()) && !is_groundwork(it) && it.id != VOLUME
         });
         let queries = Vec::from_iter(kinds.into_iter().map(|it| (it, selector.as_str())));
-        let found = Inventory::read_labelled(cluster, tenant.unwrap_or_default(), &queries).await?;
-        let surplus = found.all().filter(|it| {
-            owner.is_of_series(it)
-                && !is_skipped(it)
-                && !it.is_being_deleted()
-                && !archive.may_have_had(&self.mapping.original(it.full_name()))
-        });
-        let mut surplus = Vec::from_iter(surplus.cloned());
-        let owners = BTreeMap::from_iter(
-            found
-                .all()
-                .filter_map(|it| Some((it.uid(), text(&it.owners().first()?["uid"])))),
-        );
-        let depth = |it: &Object| {
-            successors(owners.get(it.uid()), |uid| owners.get(*uid))
-                .take(OWNERS_DEEP_MAX)
-                .count()
-        };
-        surplus.sort_by_key(|it| (it.id() == CLAIM, Reverse(depth(it))));
-        Ok(surplus)
+        let mut found =
+            Inventory::read_labelled(cluster, tenant.unwrap_or_default(), &queries).await?;
+        found.rewrite(|it| (owner.is_of_series(&it) && self.is_surplus(&it)).then_some(it));
+        Ok(found)
     }
+
+    /// The surplus that the same backup would select in this cluster. Owners look after their dependents.
+    async fn unrestored(&self) -> Result<Vec<Object>, Error> {
+        let Request {
+            cluster,
+            archive,
+            spec,
+            driver,
+            tenant,
+            ..
+        } = self.request;
+        let is_whole = !self.mapping.renames() && spec.include_resources.is_empty();
+        let Some(mut selection) = archive.index.selection.clone().filter(|_| is_whole) else {
+            return Ok(Vec::new());
+        };
+        selection.cluster_resources.take_if(|_| tenant.is_some());
+        let present = read_namespaces(cluster, self.namespaces()).await?;
+        let is_present = |name: &str| present.iter().flatten().any(|it| it.name() == name);
+        selection.namespaces.retain(|it| is_present(it));
+        let here = Archive::read(cluster, &selection, &selection.namespaces, driver, true).await?;
+        let objects = here.bodies.into_values().filter_map(|body| {
+            let name = ObjectName::of(&body);
+            let kind = self.kinds.iter().find(|it| {
+                (&it.name, &it.group, &it.version) == (&name.kind, &name.group, &name.version)
+            })?;
+            // A cluster-scoped object that a namespace only refers to may serve others, too.
+            let is_covered = match kind.namespaced {
+                true => {
+                    spec.namespace_mapping.is_empty() || self.namespaces().contains(&name.namespace)
+                }
+                false => selection.cluster_resources.is_some() && kind.origin != Origin::BuiltIn,
+            };
+            is_covered.then(|| Object::new(kind, body))
+        });
+        // A hub's import Secrets exist only in its backups, and have no uid.
+        Ok(objects
+            .filter(|it| !it.uid().is_empty() && it.owners().is_empty() && self.is_surplus(it))
+            .collect())
+    }
+}
+
+/// Dependents come before their owners, or the garbage collector would run their finalizers. Claims come last, after the workloads that use them.
+fn in_order(surplus: &Inventory) -> Vec<&Object> {
+    let owners = BTreeMap::from_iter(
+        surplus
+            .all()
+            .filter_map(|it| Some((it.uid(), text(&it.owners().first()?["uid"])))),
+    );
+    let depth = |it: &Object| {
+        successors(owners.get(it.uid()), |uid| owners.get(*uid))
+            .take(OWNERS_DEEP_MAX)
+            .count()
+    };
+    let mut objects = Vec::from_iter(surplus.all());
+    objects.sort_by_key(|it| (it.id() == CLAIM, Reverse(depth(it))));
+    objects
 }

@@ -1,17 +1,18 @@
 //! Compares a backup with the cluster, and decides what a restore does with each object. This writes nothing.
 
+use super::limits;
 use crate::claims::Claim;
 use crate::copy::archive::{Archive, path};
 use crate::copy::change::{Direction, Route, Stamp};
 use crate::copy::mapping::Mapping;
 use crate::copy::ownership::Owner;
-use crate::copy::survey::Task;
+use crate::copy::survey::{Restore, Task};
 use crate::inventory::{self, Inventory};
 use crate::kinds::{CLAIM, Kind, VOLUME};
 use crate::object::{Object, ObjectName};
 use crate::portable::portable;
 use crate::selection::{Selection, is_skipped};
-use crate::workload;
+use crate::{passive, workload};
 use isthmus_resources::backup::{Disposal, ObjectOutcome, Outcome};
 use isthmus_resources::restore::RestoreSpec;
 use isthmus_resources::{Cluster, Error, times};
@@ -36,6 +37,8 @@ pub struct Request<'a> {
     pub tenant: Option<&'a str>,
     /// Holds back the activation data, and the objects that can't be stopped.
     pub is_passive: bool,
+    /// Whether the restore has the annotation that allows `CleanupAll`.
+    pub may_clean_all: bool,
 }
 
 /// A claim of the backup, and the volume that is to hold its data.
@@ -90,10 +93,12 @@ impl<'a> Plan<'a> {
         } = request;
         let mapping = Mapping::new(spec, archive.namespaces())?;
         check(request, &mapping).await?;
+        super::cleanup::check(request, &mapping)?;
         let mut selection = Selection::everything(mapping.namespaces.values().cloned().collect());
         request.driver.clone_into(&mut selection.driver);
         selection.spec.skip_service_update = archive.index.skip_service_update;
         selection.spec.ignore_owner_references_check = true;
+        selection.spec.include_custom_resources = true;
         let mut plan = Plan {
             volumes: Vec::new(),
             has_activation_data: false,
@@ -134,7 +139,13 @@ impl<'a> Plan<'a> {
             Vec::from_iter(BTreeMap::from_iter(kinds.map(|it| (it.id.clone(), it))).into_values());
         plan.existing = Inventory::read(cluster, &kinds, &plan.selection.namespaces).await?;
         for (path, object) in objects {
-            plan.decide(path, object)?;
+            match plan.danger(path, &object).await? {
+                Some(why) => {
+                    plan.settled
+                        .push(outcome(object.full_name(), Outcome::Retained, &why))
+                }
+                None => plan.decide(path, object)?,
+            }
         }
         Ok(plan)
     }
@@ -161,7 +172,10 @@ impl<'a> Plan<'a> {
             selection: &self.selection,
             stamp: (!self.request.spec.dry_run).then_some(&self.stamp),
             capture: None,
-            restore: Some(self.request.owner),
+            restore: Some(Restore {
+                owner: self.request.owner,
+                existing: &self.existing,
+            }),
         }
     }
 
@@ -228,8 +242,9 @@ impl<'a> Plan<'a> {
             CLAIM => Some(self.bind(&mut object, verdict.is_some())?),
             _ => None,
         };
-        let is_held =
-            archive.index.activation.contains(path) || archive.index.unstoppable.contains(path);
+        let is_held = archive.index.activation.contains(path)
+            || archive.index.unstoppable.contains(path)
+            || passive::is_unstoppable_writer(&object);
         if is_passive && is_held && verdict.is_none() {
             self.live
                 .extend(exists.then(|| object.full_name().to_string()));
@@ -264,22 +279,22 @@ impl<'a> Plan<'a> {
         {
             return Some((Outcome::Failed, why.to_owned()));
         }
-        let is_barred = tenant.is_some() && !object.kind.namespaced;
-        let barred = (
-            Outcome::Failed,
-            "only a restore in the admin namespace writes cluster-scoped objects".to_owned(),
-        );
-        let Some(existing) = self.existing.twin(object) else {
-            return is_barred.then_some(barred);
+        let existing = self.existing.twin(object);
+        let barred = limits::beyond_tenant(object, existing.is_some())
+            .filter(|_| tenant.is_some())
+            .map(|why| (Outcome::Failed, why.to_owned()));
+        let Some(existing) = existing else {
+            return barred;
         };
         // The application under its old name may still need a cluster-scoped object as it is.
         let is_shared = !object.kind.namespaced && self.mapping.renames();
-        let is_merged = object.id() == "ClusterRoleBinding"
+        let is_merged = (object.id() == "ClusterRoleBinding"
+            && !(is_shared && self.mapping.is_second_copy))
             || (object.id(), object.name()) == ("ServiceAccount", "default");
         let may_write = owner.owns(existing)
             || is_merged
             || (spec.replace_policy == Disposal::Delete && !is_shared);
-        if may_write && !is_barred && !is_skipped(existing) {
+        if may_write && barred.is_none() && !is_skipped(existing) {
             return None;
         }
         let form = |it| portable(it, &self.selection).0.body;
@@ -287,8 +302,8 @@ impl<'a> Plan<'a> {
             if object.id() != CLAIM && !object.kind.is_workload() && form(object) == form(existing)
             {
                 return Some((Outcome::Successful, "unchanged".to_owned()));
-            } else if is_barred {
-                return Some(barred);
+            } else if barred.is_some() {
+                return barred;
             } else if is_skipped(existing) {
                 "it exists, and is marked skip-resource"
             } else if is_shared {

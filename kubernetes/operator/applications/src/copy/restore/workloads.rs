@@ -2,13 +2,14 @@
 
 use super::plan::Plan;
 use crate::claims::{self, Claim};
-use crate::copy::archive::path;
 use crate::copy::ownership::Owner;
 use crate::kinds::{CLAIM, Kind};
+use crate::object::Object;
+use crate::passive::Reach;
 use crate::portable::RECLAIM_POLICY;
 use crate::scale::{self, Scope, Step, Wish};
 use crate::selection::Selection;
-use crate::{cron, store, users, webhooks, workload};
+use crate::{cron, references, store, users, webhooks, workload};
 use isthmus_resources::{Cluster, Error};
 use std::collections::BTreeSet;
 
@@ -19,17 +20,23 @@ impl Plan<'_> {
     /// If the cluster can't be read or written.
     pub async fn stop(&self) -> Result<Vec<String>, Error> {
         let cluster = self.request.cluster;
-        let displaced = self
-            .wanted
-            .of(CLAIM)
-            .into_iter()
-            .filter_map(|it| self.displaced(it));
-        let displaced = BTreeSet::from_iter(displaced.map(|it| (it.namespace(), it.name())));
-        let steps = self
-            .steps(&Wish::Stop {
-                by: Some(self.request.owner.uid.clone()),
-            })
-            .await?;
+        let mut affected = scale::workloads(cluster, &self.selection).await?;
+        let displaced = self.wanted.of(CLAIM).into_iter();
+        let displaced = Vec::from_iter(displaced.filter_map(|it| self.displaced(it)));
+        displaced
+            .iter()
+            .for_each(|it| affected.insert((*it).clone()));
+        // Also the workloads that are not restored, but whose claims are.
+        let others = affected.all().filter(|it| {
+            let used = references::used_by(it, &affected);
+            it.owners().is_empty() && used.iter().any(|it| it.id() == CLAIM)
+        });
+        let others = BTreeSet::from_iter(others.map(Object::full_name));
+        let displaced = BTreeSet::from_iter(displaced.iter().map(|it| (it.namespace(), it.name())));
+        let by = Some(self.request.owner.uid.clone());
+        let mut steps =
+            scale::plan(cluster, &self.selection, &Wish::Stop { by }, Scope::All).await?;
+        steps.retain(|it| self.writes(it) || others.contains(&it.object));
         if !steps.is_empty() {
             webhooks::relax(cluster, &self.selection).await?;
         }
@@ -65,7 +72,9 @@ impl Plan<'_> {
         );
         let pods = claims::users(self.request.cluster, &claims).await?;
         let started = own.iter().filter(|it| {
-            workload::runs(it) && claims.iter().any(|claim| claim.0 == it.namespace())
+            workload::runs(it)
+                && Reach::of(it) != Some(Reach::Repository)
+                && claims.iter().any(|claim| claim.0 == it.namespace())
         });
         Ok(started
             .map(|it| it.full_name().to_string())
@@ -82,7 +91,22 @@ impl Plan<'_> {
         cron::skip_missed_runs(cluster, &self.selection).await?;
         webhooks::expect_servers(cluster, &self.selection).await?;
         let mut failures = Vec::new();
-        for step in self.steps(&Wish::Start { stopped_by: None }).await? {
+        let steps = async |stopped_by| {
+            scale::plan(
+                cluster,
+                &self.selection,
+                &Wish::Start { stopped_by },
+                Scope::All,
+            )
+            .await
+        };
+        let (mut own, mut others) = (
+            steps(None).await?,
+            steps(Some(self.request.owner.uid.clone())).await?,
+        );
+        own.retain(|it| self.writes(it));
+        others.retain(|it| !self.writes(it));
+        for step in own.into_iter().chain(others) {
             match step.apply(cluster).await {
                 Err(error) if !error.is_passing() => {
                     failures.push(format!("{} did not start: {error}", step.object))
@@ -93,17 +117,9 @@ impl Plan<'_> {
         Ok(failures)
     }
 
-    async fn steps(&self, wish: &Wish) -> Result<Vec<Step>, Error> {
-        let own = BTreeSet::from_iter(
-            self.wanted
-                .all()
-                .filter(|it| it.kind.is_workload())
-                .map(|it| path(&it.full_name())),
-        );
-        let mut steps =
-            scale::plan(self.request.cluster, &self.selection, wish, Scope::All).await?;
-        steps.retain(|it| own.contains(&path(&it.object)));
-        Ok(steps)
+    fn writes(&self, step: &Step) -> bool {
+        let name = &step.object;
+        (self.wanted.get(step.id(), &name.namespace, &name.name)).is_some()
     }
 }
 
@@ -123,6 +139,7 @@ pub async fn undo_stop(cluster: &Cluster, uid: &str, tenant: Option<&str>) -> Re
     }
     let mut selection = Selection::everything(namespaces);
     selection.spec.ignore_owner_references_check = true;
+    selection.spec.include_custom_resources = true;
     let steps = scale::plan(
         cluster,
         &selection,

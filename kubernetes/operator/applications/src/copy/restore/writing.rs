@@ -105,8 +105,13 @@ impl Plan<'_> {
             outcomes.push(described(change));
             object.into_iter().for_each(|it| written.insert(it));
         }
-        for claim in self.wanted.of(CLAIM) {
-            volumes::link_owners(self.task(), claim, &objects, &written).await?;
+        for object in &objects {
+            if let Err(error) = volumes::link_owners(self.task(), object, &objects, &written).await
+            {
+                let why = Change::failed(object, Verb::Update, error.into())?.error;
+                let why = format!("its owners can't be set: {}", why.unwrap_or_default());
+                outcomes.push(outcome(object.full_name(), Outcome::Failed, &why));
+            }
         }
         outcomes.extend(self.unserved.iter().map(|it| self.without_kind(it)));
         outcomes.extend_from_slice(&self.settled);

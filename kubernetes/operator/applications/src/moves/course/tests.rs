@@ -1,7 +1,6 @@
 //! Every course that an action can take, if each stage may work, fail, or meet a silent source.
 
 use super::*;
-use isthmus_resources::kind::Kind;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {

@@ -8,13 +8,21 @@ use jiff::civil::DateTime;
 use jiff::tz::AmbiguousOffset;
 use jiff::{SignedDuration, Zoned};
 use std::cmp::Ordering;
+use std::iter::successors;
+
+/// Matches among which the longest gap is looked for. Every 10 minutes on weekdays, they span a weekend.
+const GAPS_SEEN: usize = 1024;
 
 /// An expression that was understood.
 #[derive(Clone, Debug)]
-pub(super) struct Expression(Cron);
+pub struct Expression(Cron);
 
 impl Expression {
-    pub(super) fn parse(text: &str) -> Result<Expression, CronError> {
+    /// Reads five fields, six with seconds, or a macro such as `@daily`.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(text: &str) -> Result<Expression, CronError> {
         // As in Vixie cron, `30 2,14 * * *` names fixed times, which run once whatever the clocks do.
         let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard);
         let parser = parser.year(Year::Disallowed).sloppy_ranges(true).build();
@@ -22,9 +30,21 @@ impl Expression {
     }
 
     /// The first match in a later second.
-    pub(super) fn next_after(&self, time: Zoned) -> Option<Zoned> {
+    #[must_use]
+    pub fn next_after(&self, time: Zoned) -> Option<Zoned> {
         let found = self.0.find_next_occurrence(&Moment(time), false);
         found.ok().map(|it| it.0)
+    }
+
+    /// The longest time between two of the next matches; none if there are fewer than two.
+    #[must_use]
+    pub fn gap_max(&self, now: Zoned) -> Option<SignedDuration> {
+        let times = successors(self.next_after(now), |it| self.next_after(it.clone()));
+        let times = Vec::from_iter(times.take(GAPS_SEEN));
+        times
+            .windows(2)
+            .map(|it| it[0].duration_until(&it[1]))
+            .max()
     }
 }
 

@@ -3,6 +3,7 @@
 use isthmus_resources::action::{
     ActionStage as Stage, ActionState, ActionType, NamespaceSummary, Progress,
 };
+use isthmus_resources::kind::Kind;
 use isthmus_resources::{Action, times};
 
 /// One of the two operators.
@@ -15,11 +16,13 @@ pub enum Party {
 }
 
 /// Whether an action moves applications back to the source.
+#[must_use]
 pub fn is_failback(action: &Action) -> bool {
     action.spec.action_type == ActionType::Failback
 }
 
 /// What the operators have agreed on; empty before the validation.
+#[must_use]
 pub fn progress(action: &Action) -> Progress {
     action.status.progress.clone().unwrap_or_default()
 }
@@ -30,11 +33,13 @@ pub fn progress_mut(action: &mut Action) -> &mut Progress {
 }
 
 /// Whether a step has failed, so that the stages now undo the earlier ones.
+#[must_use]
 pub fn is_undoing(action: &Action) -> bool {
     !progress(action).failure.is_empty()
 }
 
 /// Who runs the current stage, once the action is validated.
+#[must_use]
 pub fn party(action: &Action) -> Party {
     let is_destinations = match is_failback(action) {
         true => progress(action).without_source,
@@ -54,6 +59,7 @@ pub fn party(action: &Action) -> Party {
 }
 
 /// Whether deleting the action now turns it round. Later it runs to its end.
+#[must_use]
 pub fn can_cancel(action: &Action) -> bool {
     !is_undoing(action)
         && !matches!(
@@ -63,6 +69,18 @@ pub fn can_cancel(action: &Action) -> bool {
                 | Stage::ScaleUpSource
                 | Stage::PostFailover
         )
+}
+
+/// The stages of a plan, if each works.
+#[must_use]
+pub fn stages(action_type: ActionType, plan: Progress, has_hook: bool) -> Vec<Stage> {
+    let mut action = Action::named("");
+    (action.spec.action_type, action.status.progress) = (action_type, Some(plan));
+    let next = || {
+        succeed(&mut action, has_hook);
+        Some(action.status.stage).filter(|it| *it != Stage::Final)
+    };
+    std::iter::from_fn(next).collect()
 }
 
 /// The current stage has worked.

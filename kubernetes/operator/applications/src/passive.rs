@@ -1,0 +1,80 @@
+//! What a copy may do while another one is active: it starts nothing, manages no machines, and writes to no repository.
+//!
+//! Most objects are harmless once their switch is off. This names the others.
+
+use crate::hypershift;
+use crate::inventory::Inventory;
+use crate::kinds::{CLAIM, Kind};
+use crate::object::{Object, text};
+use crate::switch::PAUSABLE_WRITERS;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Group and kind. These write backups too, besides the pausable ones.
+const OTHER_WRITERS: [(&str, &str); 2] = [
+    ("postgresql.cnpg.io", "ScheduledBackup"),
+    ("k8up.io", "Schedule"),
+];
+/// Besides the kinds with `Route` or `Ingress` in their names.
+const ROUTES: [&str; 5] = [
+    "Gateway",
+    "ListenerSet",
+    "VirtualService",
+    "DNSEndpoint",
+    "HTTPProxy",
+];
+
+/// What an object does outside its own cluster, wherever and under whatever name it runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reach {
+    Machines,
+    Repository,
+    Traffic,
+}
+
+impl Reach {
+    pub fn of(object: &Object) -> Option<Reach> {
+        let Kind { group, name, .. } = &*object.kind;
+        if hypershift::has_kind(&object.kind) {
+            Some(Reach::Machines)
+        } else if PAUSABLE_WRITERS.contains(&(group, name))
+            || OTHER_WRITERS.contains(&(group, name))
+        {
+            Some(Reach::Repository)
+        } else {
+            let is_route = name.contains("Route") || name.contains("Ingress");
+            (is_route || ROUTES.contains(&name.as_str())).then_some(Reach::Traffic)
+        }
+    }
+
+    /// Why a second copy must not have the object.
+    pub const fn danger(self) -> &'static str {
+        match self {
+            Reach::Machines => "it would manage the original's machines or clusters",
+            Reach::Repository => "it would write to the original's backups",
+            Reach::Traffic => "it would take the original's traffic",
+        }
+    }
+}
+
+/// Whether it writes to a repository, and has no switch.
+pub(crate) fn is_unstoppable_writer(object: &Object) -> bool {
+    Reach::of(object) == Some(Reach::Repository) && !object.kind.is_workload()
+}
+
+/// The uids of the custom objects without a switch that own a pod, a workload or a claim, through any chain of owners.
+pub(crate) fn unstoppable_owners(objects: &Inventory, pods: &[Object]) -> BTreeSet<String> {
+    let by_uid = BTreeMap::from_iter(objects.all().map(|it| (it.uid(), it)));
+    let running = objects
+        .all()
+        .filter(|it| it.kind.is_workload() || it.id() == CLAIM);
+    let (mut open, mut owners) = (Vec::from_iter(running.chain(pods)), BTreeMap::new());
+    while let Some(object) = open.pop() {
+        let known = object
+            .owners()
+            .iter()
+            .filter_map(|it| by_uid.get(text(&it["uid"])));
+        open.extend(known.filter(|it| owners.insert(it.uid(), **it).is_none()));
+    }
+    owners.retain(|_, it| it.kind.is_custom() && !it.kind.is_workload());
+    owners.into_keys().map(str::to_owned).collect()
+}

@@ -1,0 +1,129 @@
+//! Backup schedules move with their applications.
+//!
+//! A migration schedule keeps a *follower* of each backup schedule at its destination. Only the cluster that runs the application takes
+//! backups, and it takes the backup set over when the application arrives.
+
+use super::sets;
+use crate::schedules::followers::{key, may_move};
+use crate::site::{Site, namespace_of, static_copy};
+use isthmus_api::DomainState;
+use isthmus_applications::archive;
+use isthmus_resources::cluster::list;
+use isthmus_resources::{ApplicationBackupSchedule as Schedule, Error, MigrationSchedule, marks};
+use kube::ResourceExt;
+use std::collections::BTreeSet;
+
+/// On a follower: the failover for which it has taken the backup set over. It does so once, so that two clusters can't take turns.
+pub const TAKEN_FOR: &str = "isthmus.dev/taken-for";
+
+/// Whether this cluster's copy of an application may act.
+pub enum Activity {
+    /// It runs here. If it has failed over to here, this names that failover.
+    Active(Option<String>),
+    /// It runs elsewhere, for this reason.
+    Passive(String),
+}
+
+/// Whether the schedule's application runs in this cluster.
+pub async fn activity(site: &Site, schedule: &Schedule) -> Result<Activity, Error> {
+    if site.is_inactive() {
+        let why = "no backup starts while this site's cluster domain is inactive";
+        return Ok(Activity::Passive(why.to_owned()));
+    }
+    let (spec, moves) = (&schedule.spec.template.spec, Moves::read(site).await?);
+    let followed = marks::get(schedule, marks::FOLLOWS);
+    let is_followed = |it: &&MigrationSchedule| it.is_static_copy() && followed == Some(&key(it));
+    if let Some(copy) = moves.schedules.iter().find(is_followed) {
+        let has_arrived = spec
+            .namespaces
+            .iter()
+            .all(|it| copy.status.failed_over.contains(it));
+        return Ok(match has_arrived || is_started_by_hand(site, copy).await? {
+            true => Activity::Active(Some(copy.status.action.clone())),
+            false => Activity::Passive(
+                "stands by until the application fails over to this cluster".to_owned(),
+            ),
+        });
+    }
+    if !moves.departed.is_empty() && spec.cluster_resources.is_none() {
+        let namespaces = archive::namespaces(&site.cluster, spec).await?;
+        if namespaces.iter().all(|it| moves.departed.contains(it)) {
+            let why = "no backup starts while the application has failed over to another cluster";
+            return Ok(Activity::Passive(why.to_owned()));
+        }
+    }
+    Ok(Activity::Active(None))
+}
+
+/// What this cluster's migration schedules say of its namespaces.
+pub struct Moves {
+    schedules: Vec<MigrationSchedule>,
+    /// Those that have failed over to another cluster.
+    pub departed: BTreeSet<String>,
+    /// Those that hold another cluster's copies.
+    pub received: BTreeSet<String>,
+}
+
+impl Moves {
+    pub async fn read(site: &Site) -> Result<Moves, Error> {
+        let mut schedules = list(&site.cluster.all::<MigrationSchedule>()).await?;
+        // A tenant's schedule says nothing about other namespaces.
+        schedules.retain(|it| {
+            let named = [it.namespaces(), it.status.failed_over.clone()].concat();
+            site.check_namespaces(&namespace_of(it), &named).is_ok()
+        });
+        let (copies, own): (Vec<_>, Vec<_>) = schedules.iter().partition(|it| it.is_static_copy());
+        let failed_over = |all: &[&MigrationSchedule]| {
+            BTreeSet::from_iter(all.iter().flat_map(|it| it.status.failed_over.clone()))
+        };
+        Ok(Moves {
+            // A second schedule, in the other direction, may have brought them back.
+            departed: &failed_over(&own) - &failed_over(&copies),
+            received: copies.iter().flat_map(|it| it.namespaces()).collect(),
+            schedules,
+        })
+    }
+}
+
+/// Whether the schedule's follower writes its set, and the application has failed back from there. `writer` begins with the writer's name.
+pub async fn has_failed_back(
+    site: &Site,
+    schedule: &Schedule,
+    writer: &str,
+) -> Result<bool, Error> {
+    let own = namespace_of(schedule);
+    for moving in Moves::read(site).await?.schedules {
+        if moving.is_static_copy() || !may_move(site, &moving, &own) {
+            continue;
+        }
+        let is_over = async {
+            let there = site.destination(&moving).await?;
+            let follower = there
+                .within::<Schedule>(&own)
+                .get(&schedule.name_any())
+                .await?;
+            let copy = static_copy(&there, &moving).await?;
+            Ok::<_, Error>(
+                marks::get(&follower, marks::FOLLOWS) == Some(&key(&moving))
+                    && copy.is_some_and(|it| !it.status.application_activated)
+                    && writer.starts_with(&sets::writer_of(&there).await?),
+            )
+        };
+        // Without an answer, the application may still run there.
+        if is_over.await.unwrap_or(false) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Copies that somebody has started are a failover only if their source is fenced. Otherwise they may be a trial.
+async fn is_started_by_hand(site: &Site, copy: &MigrationSchedule) -> Result<bool, Error> {
+    let is_started = copy.status.application_activated
+        && copy.status.failed_over.is_empty()
+        && copy.status.far.is_none();
+    match marks::get(copy, marks::SOURCE_DOMAIN).filter(|_| is_started) {
+        Some(source) => Ok(site.storage.domain(source).await?.state != DomainState::Active),
+        None => Ok(false),
+    }
+}

@@ -1,0 +1,122 @@
+//! Backups and recovery points follow an application, and outlive its objects.
+
+use crate::applications::regions::{migrate, start};
+use crate::applications::restores::rig::Bucket;
+use crate::applications::sites::{SCHEDULE, Site, Sites, next_second, options, until};
+use serde_json::{Value, json};
+use tests::Node;
+use tests::cluster::Cluster;
+
+const BACKUPS: &str = "ApplicationBackupSchedule";
+
+fn back_up_now(site: &Site) {
+    site.until(BACKUPS, "shop", "/status/phase", "Enabled");
+    let has_run = || site.until(BACKUPS, "shop", "/status/items/Cron/0/status", "Successful");
+    has_run();
+    next_second();
+    let no_runs = json!({"items": null});
+    site.cluster
+        .patch_status(BACKUPS, "blue", "shop", &no_runs)
+        .unwrap();
+    has_run();
+}
+
+fn backups_follow(sites: &Sites) {
+    let (source, destination, bucket) = (&sites.source, &sites.destination, Bucket::start());
+    source
+        .cluster
+        .apply_object(&bucket.location("blue"))
+        .unwrap();
+    source.done("create applicationbackupschedule shop -b hub --namespaces blue --cron @yearly");
+    source.until(BACKUPS, "shop", "/status/items/Cron/0/status", "Successful");
+    until(|| {
+        destination
+            .cluster
+            .get(BACKUPS, "blue", "shop")
+            .map_err(|it| format!("{it:?}"))
+    });
+    destination.until(BACKUPS, "shop", "/status/phase", "Paused");
+
+    sites.end(&sites.begin("failover"), "Successful");
+    back_up_now(destination);
+    source.until(BACKUPS, "shop", "/status/phase", "Paused");
+    sites.fail_back();
+    back_up_now(source);
+    destination.until(BACKUPS, "shop", "/status/phase", "Paused");
+
+    source.cluster.delete(BACKUPS, "blue", "shop").unwrap();
+    until(|| match destination.cluster.get(BACKUPS, "blue", "shop") {
+        Ok(it) if it["metadata"]["deletionTimestamp"].is_null() => {
+            Err("it is still there".to_owned())
+        }
+        _ => Ok(()),
+    });
+}
+
+#[test]
+fn long_backups_follow_a_failover_between_sites() {
+    backups_follow(&Sites::start(Cluster::start(&options()).into()));
+}
+
+#[test]
+fn long_backups_follow_a_failover_between_regions() {
+    let (sites, _bridge) = start();
+    backups_follow(&sites);
+}
+
+#[test]
+fn long_a_point_outlives_the_claims_and_needs_no_quota_of_the_tenant() {
+    let (sites, _bridge) = start();
+    let (source, there) = (&sites.source, &sites.destination);
+    let newest = || there.get("MigrationSchedule", SCHEDULE)["status"]["far"]["points"].take();
+    let good = newest()[0]["number"].clone();
+    let secrets = |namespace| there.cluster.list("Secret", namespace).unwrap();
+    let is_point = |it: &&Value| it["metadata"]["name"].to_string().contains("-objects-");
+    assert_eq!(
+        ["blue", "kube-system"].map(|it| secrets(it).iter().filter(is_point).count()),
+        [0, 1]
+    );
+
+    // The claims are merely left out, because the ledger's pods go on writing.
+    for name in ["data", "disk"] {
+        let skip = json!({"metadata": {"annotations": {"stork.libopenstorage.org/skip-resource": "true"}}});
+        source.patch("PersistentVolumeClaim", name, &skip);
+    }
+    let status = migrate(source, SCHEDULE);
+    assert!(
+        status["reason"]
+            .to_string()
+            .contains("has lost the claims blue/data; blue/disk"),
+        "{status:#}"
+    );
+    assert_eq!(newest()[0]["number"], 0);
+    let failover = |flags: String| {
+        next_second();
+        there.domain_ctl(&format!("perform failover -m {SCHEDULE} {flags}"))
+    };
+    for flag in ["--dry-run", "--wait"] {
+        let said = failover(format!("--point 999 {flag}"));
+        assert!(
+            said.code == Some(1) && format!("{said:?}").contains("does not have point 999"),
+            "{said:#?}"
+        );
+    }
+    // Going back loses the later writes.
+    source.patch("StatefulSet", "db", &json!({"spec": {"replicas": 0}}));
+    source.patch(
+        "VirtualMachine",
+        "vm",
+        &json!({"spec": {"runStrategy": "Halted"}}),
+    );
+    until(|| {
+        let pods = sites.ledger.lock().pods[Node::A1.index()].clone();
+        let writes = pods.contains_key("db-0") || pods.contains_key("vm-0");
+        (!writes).then_some(()).ok_or(format!("{pods:?}"))
+    });
+    for writes in sites.ledger.lock().writes.values_mut() {
+        writes.acknowledged.clear();
+    }
+    let said = failover(format!("--point {good} --wait"));
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    sites.until_written_at(Node::B1);
+}
