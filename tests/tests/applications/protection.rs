@@ -2,10 +2,11 @@
 
 use crate::applications::regions::{migrate, start};
 use crate::applications::restores::rig::Bucket;
-use crate::applications::sites::{SCHEDULE, Site, Sites, next_second, options, until};
+use crate::applications::sites::{PATIENT, SCHEDULE, Site, Sites, next_second, options, until};
 use serde_json::{Value, json};
-use tests::Node;
+use std::net::TcpListener;
 use tests::cluster::Cluster;
+use tests::{Node, http};
 
 const BACKUPS: &str = "ApplicationBackupSchedule";
 
@@ -119,4 +120,42 @@ fn long_a_point_outlives_the_claims_and_needs_no_quota_of_the_tenant() {
     let said = failover(format!("--point {good} --wait"));
     assert_eq!(said.code, Some(0), "{said:#?}");
     sites.until_written_at(Node::B1);
+}
+
+#[test]
+fn long_metrics_report_schedules_that_have_stopped_where_the_application_runs() {
+    let mut sites = Sites::start(Cluster::start(&options()).into());
+    let free = TcpListener::bind("127.0.0.42:0").and_then(|it| it.local_addr());
+    let address = free.unwrap();
+    let listen = format!("--health-listen={address}");
+    (sites.source).restart_operator(&[PATIENT[0], PATIENT[1], &listen]);
+    let (source, bucket) = (&sites.source, Bucket::start());
+    let until_values = |name: &str, wanted: &[&str]| {
+        until(|| {
+            let page = http::text(address, "/metrics").map_err(|it| format!("{it:?}"))?;
+            let lines = page.lines().filter(|it| it.starts_with(name));
+            let values = Vec::from_iter(lines.filter_map(|it| it.rsplit(' ').next()));
+            (values == wanted).then_some(()).ok_or(page.clone())
+        });
+    };
+    let late = "isthmus_operator_migration_schedule_late";
+    until_values(late, &["0"]);
+    source.done(&format!("suspend migrationschedules {SCHEDULE}"));
+    let mut status = source.get("MigrationSchedule", SCHEDULE)["status"].take();
+    status["items"]["Interval"][0]["finishTimestamp"] = "2020-01-01T00:00:00Z".into();
+    (source
+        .cluster
+        .patch_status("MigrationSchedule", "blue", SCHEDULE, &status))
+    .unwrap();
+    until_values(late, &["1"]);
+
+    (source.cluster.apply_object(&bucket.location("blue"))).unwrap();
+    source.done("create applicationbackupschedule shop -b hub --namespaces blue --cron @yearly");
+    let suspended = "isthmus_operator_backup_schedule_suspended";
+    until_values(suspended, &["0"]);
+    source.done("suspend applicationbackupschedule shop");
+    until_values(suspended, &["1"]);
+
+    sites.fail_over();
+    until_values(late, &[]);
 }

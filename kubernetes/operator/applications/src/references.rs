@@ -177,5 +177,6 @@ fn is_created_for(claim: &Object, user: &Object) -> bool {
 
 /// Old revisions and ended Jobs may name objects that were deleted long ago.
 fn is_current(object: &Object) -> bool {
-    !workload::is_revision(object) && !(object.id() == "Job" && workload::has_ended(object))
+    let is_ended_job = object.id() == "Job" && workload::has_ended(object);
+    !workload::is_revision(object) && !is_ended_job
 }

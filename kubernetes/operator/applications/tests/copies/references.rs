@@ -16,7 +16,10 @@ fn chosen(object: Value) -> Value {
 }
 
 fn back_up(site: &Site, spec: Value) -> Archive {
-    let (spec, namespaces) = (serde_json::from_value(spec).unwrap(), ["blue".to_owned()]);
+    let (spec, namespaces) = (
+        serde_json::from_value(spec).expect("a spec"),
+        ["blue".to_owned()],
+    );
     wait(Archive::read(
         &site.cluster,
         &spec,
@@ -24,7 +27,7 @@ fn back_up(site: &Site, spec: Value) -> Archive {
         DRIVER,
         false,
     ))
-    .unwrap()
+    .expect("an archive")
 }
 
 fn names(archive: &Archive, kind: &str) -> Vec<String> {

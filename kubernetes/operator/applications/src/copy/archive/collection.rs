@@ -213,7 +213,7 @@ impl Draft<'_> {
                 && (!object.kind.namespaced || namespaces.contains_key(object.namespace()))
                 && !is_excluded(&object)
                 && !is_skipped(&object)
-                && !(object.is_being_deleted() && object.id() != CLAIM);
+                && (!object.is_being_deleted() || object.id() == CLAIM);
             let home = if object.id() == "Namespace" {
                 name.name
             } else {

@@ -18,8 +18,10 @@ impl Case {
         let mut copy = MigrationSchedule::named("often");
         copy.spec.template.spec.namespaces = vec!["blue".into(), "red".into()];
         marks::set(&mut copy, marks::SOURCE_DOMAIN, "a");
-        let mut spec = ActionSpec::default();
-        spec.action_type = ActionType::Failover;
+        let spec = ActionSpec {
+            action_type: ActionType::Failover,
+            ..ActionSpec::default()
+        };
         Case {
             spec,
             copy,
