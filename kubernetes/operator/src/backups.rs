@@ -20,7 +20,7 @@ pub mod controllers;
 mod deletion;
 pub mod location;
 mod mirrors;
-mod moves;
+pub mod moves;
 mod names;
 mod retained;
 mod retention;

@@ -5,6 +5,7 @@ use crate::applications::restores::rig::Bucket;
 use crate::applications::sites::{PATIENT, SCHEDULE, Site, Sites, next_second, options, until};
 use serde_json::{Value, json};
 use std::net::TcpListener;
+use test_kubernetes::Request;
 use tests::cluster::Cluster;
 use tests::{Node, http};
 
@@ -158,4 +159,79 @@ fn long_metrics_report_schedules_that_have_stopped_where_the_application_runs() 
 
     sites.fail_over();
     until_values(late, &[]);
+}
+
+#[test]
+fn long_the_passive_side_neither_backs_up_nor_starts_a_restored_copy() {
+    let (sites, bucket) = (
+        Sites::start(Cluster::start(&options()).into()),
+        Bucket::start(),
+    );
+    let (source, destination) = (&sites.source, &sites.destination);
+    for site in [source, destination] {
+        site.cluster.apply_object(&bucket.location("blue")).unwrap();
+    }
+    let restore_is_refused = |site: &Site| {
+        let said =
+            site.domain_ctl("create applicationrestore back -l hub -b once -r Delete --wait");
+        let is_refused = format!("{said:?}").contains("would start a second copy");
+        assert!(said.code == Some(1) && is_refused, "{said:#?}");
+    };
+    source.done("create applicationbackup once -b hub --namespaces blue --wait");
+    restore_is_refused(destination);
+    destination
+        .done("create applicationbackupschedule own -b hub --namespaces blue --cron @yearly");
+    destination.until(BACKUPS, "own", "/status/phase", "Paused");
+
+    sites.fail_over();
+    destination.until(BACKUPS, "own", "/status/items/Cron/0/status", "Successful");
+    source.until(
+        "MigrationSchedule",
+        SCHEDULE,
+        "/status/failedOver/0",
+        "blue",
+    );
+    restore_is_refused(source);
+    let (seen, requests) = std::sync::mpsc::channel();
+    let _listener = source.cluster.hang(move |it| {
+        drop(seen.send(it.clone()));
+        false
+    });
+    sites.fail_back();
+    destination.until(BACKUPS, "own", "/status/phase", "Paused");
+
+    // The source must know without the destination that the application is back, from before it starts.
+    let writes = Vec::from_iter(requests.try_iter());
+    let is_back = |it: &Request| {
+        let status = &it.body["status"];
+        it.resource == "migrationschedules"
+            && it.subresource == "status"
+            && status.is_object()
+            && status["failedOver"][0].is_null()
+    };
+    let is_start = |it: &Request| it.resource == "deployments" && it.body["spec"]["replicas"] == 2;
+    let start = writes.iter().position(is_start).unwrap();
+    assert!(writes[..start].iter().any(is_back));
+}
+
+#[test]
+fn long_a_backup_is_failed_while_its_location_lacks_it() {
+    let (sites, bucket) = (
+        Sites::start(Cluster::start(&options()).into()),
+        Bucket::start(),
+    );
+    let source = &sites.source;
+    source
+        .cluster
+        .apply_object(&bucket.location("blue"))
+        .unwrap();
+    source.done("create applicationbackup once -b hub --namespaces blue --wait");
+    for (path, status) in [("bucket/empty", "Failed"), ("bucket/hub", "Successful")] {
+        source.patch(
+            "BackupLocation",
+            "hub",
+            &json!({"location": {"path": path}}),
+        );
+        source.until("ApplicationBackup", "once", "/status/status", status);
+    }
 }

@@ -115,10 +115,17 @@ impl<'a> Job<'a> {
             }
         })
         .await?;
-        match self.is_superseded(&copy) {
-            true => Err(superseded()),
-            false => Ok(copy.status.application_activated),
+        if self.is_superseded(&copy) {
+            return Err(superseded());
         }
+        if !self.schedule.is_static_copy() {
+            // The source's backups and restores depend on this, also if the destination is lost in the next moment.
+            let own = self.site.cluster.within(&namespace_of(&self.schedule));
+            let there = &copy.status.failed_over;
+            let note = |it: &mut MigrationSchedule| it.status.failed_over.clone_from(there);
+            edit_status(&own, &self.schedule.name_any(), note).await?;
+        }
+        Ok(copy.status.application_activated)
     }
 
     /// Stops or starts workloads.

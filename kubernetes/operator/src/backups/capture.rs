@@ -117,7 +117,7 @@ pub async fn begin(
         .job)
 }
 
-/// A namespace that has failed over is stale here. A schedule takes no backup of such alone, because that would become its newest.
+/// A namespace that runs in another cluster is stale here. A schedule takes no backup of such alone, because that would become its newest.
 async fn note_departures(
     site: &Site,
     archive: &mut Archive,
@@ -133,8 +133,7 @@ async fn note_departures(
     });
     let mut stale = archive.namespaces().to_vec();
     stale.retain(|name| {
-        moves.departed.contains(name)
-            || (!moves.received.contains(name) && closed.iter().any(|it| it.namespace == *name))
+        moves.passive.contains(name) || closed.iter().any(|it| it.namespace == *name)
     });
     let why = "it runs in another cluster, so its copy here may be stale";
     match &stale[..] {

@@ -1,4 +1,5 @@
-//! `sync: true`: a finished ApplicationBackup for each stored backup of the location's namespace that has none.
+//! Keeps the ApplicationBackups true to the location's content. With `sync: true`, each stored backup of its namespace that has no
+//! object gets one, a *mirror*.
 
 use super::stored::Stored;
 use super::{capture, deletion};
@@ -10,11 +11,49 @@ use isthmus_resources::cluster::list;
 use isthmus_resources::kind::Kind;
 use isthmus_resources::migration::MigrationStage;
 use isthmus_resources::{ApplicationBackup, BackupLocation, Error, marks, times};
+use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::api::PostParams;
+use std::collections::BTreeMap;
 
 /// Only the newest backups get a mirror. Older ones can still be restored.
 const MIRRORS_MAX: usize = 1000;
+
+const MISSING: &str =
+    "its location no longer has this backup; another cluster's schedule may have expired it";
+
+/// Fails the objects whose stored backups are gone, and takes that back if one returns.
+pub async fn note_missing(
+    site: &Site,
+    location: &BackupLocation,
+    stored: &[Stored],
+    listed_at: Timestamp,
+) -> Result<(), Error> {
+    let api = site
+        .cluster
+        .within::<ApplicationBackup>(&namespace_of(location));
+    let stored = BTreeMap::from_iter(stored.iter().map(|it| (&it.backup.id, it)));
+    // Objects have their times in whole seconds.
+    let is_listed = |end: Timestamp| listed_at.duration_since(end) > SignedDuration::from_secs(1);
+    for mut object in list(&api).await? {
+        let is_own = object.spec.backup_location == location.name_any()
+            && marks::get(&object, MIRROR_OF).is_none()
+            && object.metadata.deletion_timestamp.is_none();
+        let status = &mut object.status;
+        let is_good = matches!(status.status, Outcome::Successful | Outcome::PartialSuccess);
+        (status.status, status.reason) = match stored.get(&status.backup_path) {
+            None if is_own && is_good && status.finish_timestamp.is_some_and(is_listed) => {
+                (Outcome::Failed, MISSING.to_owned())
+            }
+            Some(found) if is_own && status.reason == MISSING => {
+                (found.outcome(), "its location has it again".to_owned())
+            }
+            _ => continue,
+        };
+        capture::save(site, &object).await?;
+    }
+    Ok(())
+}
 
 /// Creates the missing mirrors, and deletes those whose backups are gone.
 pub async fn reconcile(

@@ -4,6 +4,7 @@
 //! backups, and it takes the backup set over when the application arrives.
 
 use super::sets;
+use crate::far::standby;
 use crate::schedules::followers::{key, may_move};
 use crate::site::{Site, namespace_of, static_copy};
 use isthmus_api::DomainState;
@@ -45,10 +46,10 @@ pub async fn activity(site: &Site, schedule: &Schedule) -> Result<Activity, Erro
             ),
         });
     }
-    if !moves.departed.is_empty() && spec.cluster_resources.is_none() {
+    if !moves.passive.is_empty() && spec.cluster_resources.is_none() {
         let namespaces = archive::namespaces(&site.cluster, spec).await?;
-        if namespaces.iter().all(|it| moves.departed.contains(it)) {
-            let why = "no backup starts while the application has failed over to another cluster";
+        if namespaces.iter().all(|it| moves.passive.contains(it)) {
+            let why = "no backup starts while the application runs in another cluster (if that is lost for good, delete the migration schedule here)";
             return Ok(Activity::Passive(why.to_owned()));
         }
     }
@@ -58,10 +59,8 @@ pub async fn activity(site: &Site, schedule: &Schedule) -> Result<Activity, Erro
 /// What this cluster's migration schedules say of its namespaces.
 pub struct Moves {
     schedules: Vec<MigrationSchedule>,
-    /// Those that have failed over to another cluster.
-    pub departed: BTreeSet<String>,
-    /// Those that hold another cluster's copies.
-    pub received: BTreeSet<String>,
+    /// Those that run in another cluster: they have failed over to it, or they stand by for it.
+    pub passive: BTreeSet<String>,
 }
 
 impl Moves {
@@ -76,12 +75,30 @@ impl Moves {
         let failed_over = |all: &[&MigrationSchedule]| {
             BTreeSet::from_iter(all.iter().flat_map(|it| it.status.failed_over.clone()))
         };
+        // A second schedule, in the other direction, may have brought them back.
+        let departed = &failed_over(&own) - &failed_over(&copies);
+        let is_started = |it: &MigrationSchedule| {
+            it.status.application_activated || it.spec.template.spec.start_applications
+        };
+        let started = copies.iter().filter(|it| is_started(it));
+        let sending = own.iter().filter(|it| !standby::is_passive(it));
+        let running = BTreeSet::from_iter(started.chain(sending).flat_map(|it| it.namespaces()));
+        let received = BTreeSet::from_iter(copies.iter().flat_map(|it| it.namespaces()));
         Ok(Moves {
-            // A second schedule, in the other direction, may have brought them back.
-            departed: &failed_over(&own) - &failed_over(&copies),
-            received: copies.iter().flat_map(|it| it.namespaces()).collect(),
+            passive: &departed | &(&received - &running),
             schedules,
         })
+    }
+
+    /// Refuses a restore that would start a second copy of an application.
+    pub fn check_active(&self, namespaces: &[String]) -> Result<(), Error> {
+        match namespaces.iter().find(|it| self.passive.contains(*it)) {
+            Some(name) => Err(Error::Refused(format!(
+                "the application in namespace {name} runs in another cluster, and this restore would start a second copy; \
+                 restore there, or into another namespace. If that cluster is lost, set activate"
+            ))),
+            None => Ok(()),
+        }
     }
 }
 

@@ -41,9 +41,11 @@ impl Reconciler for Worker {
 
 async fn check(site: &Site, location: &BackupLocation) -> Result<(), Error> {
     let (namespace, name) = (namespace_of(location), location.name_any());
+    let listed_at = times::now();
     let (phase, repository, outcome) = match list(site, &namespace, &name).await {
         Ok((repository, stored)) => {
-            let mirrored = mirrors::reconcile(site, location, stored).await;
+            let noted = mirrors::note_missing(site, location, &stored, listed_at).await;
+            let mirrored = noted.and(mirrors::reconcile(site, location, stored).await);
             let pruned = prune(site, location, &repository).await;
             (LocationPhase::Available, repository, mirrored.and(pruned))
         }

@@ -2,6 +2,7 @@
 
 use super::record::{Halt, Record};
 use super::{choice, report, takeover, volumes};
+use crate::backups::moves::Moves;
 use crate::backups::stored::Stored;
 use crate::backups::{location, sets};
 use crate::events::some_of;
@@ -66,6 +67,9 @@ pub async fn attempt(record: &mut Record<'_>, memory: &mut Memory) -> Result<(),
     };
     let plan = Plan::make(request).boxed().await?;
     if !record.restore.status.applied {
+        if !request.is_passive && !spec.activate {
+            Moves::read(site).await?.check_active(plan.namespaces())?;
+        }
         // The application's own webhook may be down. It is relaxed before the second rehearsal.
         match plan.rehearse().boxed().await {
             Err(error) if error.is_passing() && !spec.dry_run => {}

@@ -39,6 +39,8 @@ fn a_restore_checks_before_it_breaks_and_writes_only_what_its_copy_may_have() {
         "sealed",
         json!({"metadata": {"ownerReferences": [owner]}}),
     );
+    let keys = |key: &str| json!({"stringData": {"secretAccessKey": key}});
+    put(&site, "Secret", "keys", keys("old"));
     bucket.locate(&site, "blue");
     bucket.locate(&site, ADMIN);
     site.fill("demo", 1);
@@ -73,6 +75,16 @@ fn a_restore_checks_before_it_breaks_and_writes_only_what_its_copy_may_have() {
     assert_eq!(site.get("RoleBinding", "blue", "shop:view"), Value::Null);
 
     put(&site, "ConfigMap", "withdrawn", json!({}));
+    let rotated = site
+        .kubernetes
+        .patch("Secret", "blue", "keys", &keys("new"));
+    put(&site, "Secret", "later-keys", keys("new"));
+    for name in ["keys", "later-keys"] {
+        let mut location = bucket.location("blue");
+        location["metadata"]["name"] = name.into();
+        location["location"]["secretConfig"] = name.into();
+        site.kubernetes.apply_object(&location).unwrap();
+    }
     let spec = json!({"replacePolicy": "Delete", "cleanupBeforeRestore": "CleanupAll"});
     assert!(restore(&site, ADMIN, "unconfirmed", spec, "Failed").contains("cleanup-all-confirmed"));
     ctl(
@@ -82,6 +94,10 @@ fn a_restore_checks_before_it_breaks_and_writes_only_what_its_copy_may_have() {
     let exists = |kind, name| !site.get(kind, "blue", name).is_null();
     assert!(exists("RoleBinding", "shop:view") && exists("ConfigMap", "cache"));
     assert!(!exists("ConfigMap", "withdrawn"));
+    let rotated = rotated.unwrap()["data"].take();
+    for name in ["keys", "later-keys"] {
+        assert_eq!(site.get("Secret", "blue", name)["data"], rotated, "{name}");
+    }
     let marks = site.get("HostedCluster", "blue", "shop")["metadata"]["annotations"].take();
     assert_eq!(marks["hypershift.openshift.io/restored-from-backup"], "");
 

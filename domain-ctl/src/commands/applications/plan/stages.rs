@@ -143,7 +143,14 @@ async fn list(
             Stage::DeactivateSource | Stage::ActivateSource => {
                 if stage == Stage::DeactivateSource && !is_copied {
                     let far = goes_back.filter(|_| !plan.keeps_copies);
-                    let part = sheet.part(Stage::LastMileMigration, to);
+                    let mut part = sheet.part(Stage::LastMileMigration, to);
+                    if plan.keeps_copies {
+                        let detail = "applications have run at the destination";
+                        part.add("skip", "the last migration", detail);
+                    } else if far.is_some() {
+                        let detail = "the applications go back to a point";
+                        part.add("skip", "the last migration", detail);
+                    }
                     application
                         .without_migration(far, request.point, part)
                         .await?;

@@ -70,6 +70,7 @@ impl Plan<'_> {
                 }
             }
         }
+        surplus.rewrite(|it| (!self.holds_keys(&it)).then_some(it));
         for object in in_order(&surplus) {
             outcomes.push(self.purge(object).await?);
         }

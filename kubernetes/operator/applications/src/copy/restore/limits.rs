@@ -1,10 +1,13 @@
-//! What a restore must not write: for a tenant, whatever grants rights; for a second copy, whatever reaches the original's world.
+//! What a restore must not write: for a tenant, whatever grants rights; for a second copy, whatever reaches the original's world;
+//! and for all, the keys of backup locations.
 
 use super::plan::Plan;
 use crate::object::Object;
 use crate::passive::Reach;
 use crate::store;
-use isthmus_resources::Error;
+use isthmus_resources::cluster::list;
+use isthmus_resources::{BackupLocation, Cluster, Error};
+use std::collections::BTreeSet;
 
 /// Why only the administrator may write or delete this object. Kubernetes' role `edit` can't either.
 pub(super) fn beyond_tenant(object: &Object, exists: bool) -> Option<&'static str> {
@@ -26,7 +29,25 @@ pub(super) fn beyond_tenant(object: &Object, exists: bool) -> Option<&'static st
     }
 }
 
+/// The namespace and name of each BackupLocation's Secret. With older keys, or none, backups would stop.
+pub(super) async fn location_secrets(
+    cluster: &Cluster,
+) -> Result<BTreeSet<(String, String)>, Error> {
+    let locations = match list(&cluster.all::<BackupLocation>()).await {
+        Err(error) if error.code() == Some(404) => Vec::new(),
+        listed => listed?,
+    };
+    let secret = |it: BackupLocation| Some((it.metadata.namespace?, it.location.secret_config));
+    Ok(locations.into_iter().filter_map(secret).collect())
+}
+
 impl Plan<'_> {
+    /// Whether it is a BackupLocation's Secret.
+    pub(super) fn holds_keys(&self, object: &Object) -> bool {
+        let name = (object.namespace().to_owned(), object.name().to_owned());
+        object.id() == "Secret" && self.location_secrets.contains(&name)
+    }
+
     /// Why a restore under other names leaves this object out.
     pub(super) async fn danger(
         &self,

@@ -17,7 +17,7 @@ use isthmus_resources::backup::{Disposal, ObjectOutcome, Outcome};
 use isthmus_resources::restore::RestoreSpec;
 use isthmus_resources::{Cluster, Error, times};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A restore of one backup.
@@ -75,6 +75,8 @@ pub struct Plan<'a> {
     pub(super) settled: Vec<ObjectOutcome>,
     /// The objects whose kinds the cluster does not serve.
     pub(super) unserved: Vec<ObjectName>,
+    /// See [`limits::location_secrets`].
+    pub(super) location_secrets: BTreeSet<(String, String)>,
     route: Route,
     stamp: Stamp,
 }
@@ -112,6 +114,7 @@ impl<'a> Plan<'a> {
             wanted: Inventory::default(),
             settled: Vec::new(),
             unserved: Vec::new(),
+            location_secrets: limits::location_secrets(cluster).await?,
             route: Route {
                 from: cluster.clone(),
                 to: cluster.clone(),
@@ -286,6 +289,10 @@ impl<'a> Plan<'a> {
         let Some(existing) = existing else {
             return barred;
         };
+        if self.holds_keys(existing) {
+            let why = "a BackupLocation uses it, so it keeps today's keys";
+            return Some((Outcome::Initial, why.to_owned()));
+        }
         // The application under its old name may still need a cluster-scoped object as it is.
         let is_shared = !object.kind.namespaced && self.mapping.renames();
         let is_merged = (object.id() == "ClusterRoleBinding"
