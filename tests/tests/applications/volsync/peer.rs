@@ -146,8 +146,10 @@ fn a_claim_reaches_only_its_namespace_at_an_allowed_peer_and_a_new_claim_is_made
         .delete("VolumeSnapshot", "blue", &first)
         .unwrap();
     far.until_images(&[]);
-    let points = pair.far.protection(protection).unwrap().points;
-    assert_eq!(Vec::from_iter(points.iter().map(|it| it.number)), [2, 3]);
+    // The leader prunes the released point at its next check.
+    pair.far.until_protection(protection, |it| {
+        it.points.iter().map(|it| it.number).eq([2, 3])
+    });
     assert_eq!(far.snapshots().len(), 2);
     assert_eq!((near.filling("demo"), far.filling("first")), (3, 1));
 }
