@@ -4,7 +4,8 @@
 
 use crate::object::Object;
 
-const KIND: &str = "Cluster.postgresql.cnpg.io";
+pub(crate) const KIND: &str = "Cluster.postgresql.cnpg.io";
+const BARMAN_PLUGIN: &str = "barman-cloud.cloudnative-pg.io";
 const RECONCILIATION: &str = "cnpg.io/reconciliationLoop";
 /// We have turned the reconciliation off, and not the user.
 const HELD: &str = "isthmus.dev/held";
@@ -12,6 +13,15 @@ const HELD: &str = "isthmus.dev/held";
 /// Its operator takes over only claims without an owner.
 pub(crate) fn adopts_claims(owner: &Object) -> bool {
     owner.id() == KIND
+}
+
+/// Removes the plugins that archive the write-ahead log.
+pub(crate) fn remove_archiver(object: &mut Object) {
+    if object.id() == KIND {
+        let mut plugins = object.items(&["spec", "plugins"]).to_vec();
+        plugins.retain(|it| it["isWALArchiver"] != true && it["name"] != BARMAN_PLUGIN);
+        object.set_items(&["spec", "plugins"], plugins);
+    }
 }
 
 pub(crate) fn hold(new_copy: &mut Object) {

@@ -2,17 +2,29 @@
 //!
 //! Most objects are harmless once their switch is off. This names the others.
 
-use crate::hypershift;
 use crate::inventory::Inventory;
 use crate::kinds::{CLAIM, Kind};
 use crate::object::{Object, text};
 use crate::switch::PAUSABLE_WRITERS;
+use crate::{cloudnativepg, hypershift};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Group and kind. These write backups too, besides the pausable ones.
 const OTHER_WRITERS: [(&str, &str); 2] = [
     ("postgresql.cnpg.io", "ScheduledBackup"),
     ("k8up.io", "Schedule"),
+];
+/// A kind, and a field of its spec that makes it write backups itself.
+const BUILT_IN_BACKUPS: [(&str, &[&str]); 6] = [
+    (cloudnativepg::KIND, &["backup"]),
+    ("postgresql.acid.zalan.do", &["enableLogicalBackup"]),
+    ("PerconaServerMySQL.ps.percona.com", &["backup", "pitr"]),
+    ("PerconaServerMySQL.ps.percona.com", &["backup", "schedule"]),
+    ("PerconaXtraDBCluster.pxc.percona.com", &["backup", "pitr"]),
+    (
+        "PerconaXtraDBCluster.pxc.percona.com",
+        &["backup", "schedule"],
+    ),
 ];
 /// Besides the kinds with `Route` or `Ingress` in their names.
 const ROUTES: [&str; 5] = [
@@ -54,6 +66,16 @@ impl Reach {
             Reach::Traffic => "it would take the original's traffic",
         }
     }
+}
+
+/// A second copy of a database has the original's name, so it would write its backups and logs over the original's.
+pub(crate) fn stop_backups(second_copy: &mut Object) {
+    for (kind, field) in BUILT_IN_BACKUPS {
+        if second_copy.id() == kind {
+            second_copy.remove(&[&["spec"], field].concat());
+        }
+    }
+    cloudnativepg::remove_archiver(second_copy);
 }
 
 /// Whether it writes to a repository, and has no switch.

@@ -27,7 +27,10 @@ fn a_restore_checks_before_it_breaks_and_writes_only_what_its_copy_may_have() {
         "HostedCluster",
         "Namespaced",
     );
-    site.kubernetes.apply_object(&hosted).unwrap();
+    let database = definitions::of("postgresql.cnpg.io", "v1", "Cluster", "Namespaced");
+    for definition in [hosted, database] {
+        site.kubernetes.apply_object(&definition).unwrap();
+    }
     for text in [include_str!("shop.yaml"), include_str!("limits.yaml")] {
         site.kubernetes.apply(text).unwrap();
     }
@@ -56,6 +59,11 @@ fn a_restore_checks_before_it_breaks_and_writes_only_what_its_copy_may_have() {
     ] {
         assert_eq!(site.get(kind, "green", name), Value::Null, "{reason}");
     }
+    let path = "/apis/postgresql.cnpg.io/v1/namespaces/green/clusters/pg";
+    assert_eq!(
+        site.kubernetes.read(path).unwrap()["spec"],
+        json!({"instances": 1, "plugins": [{"name": "other"}]})
+    );
     let subjects = site.get("ClusterRoleBinding", "", "readers")["subjects"].take();
     assert_eq!(subjects.as_array().unwrap().len(), 1);
     let links = site.get("Secret", "green", "sealed")["metadata"]["ownerReferences"].take();

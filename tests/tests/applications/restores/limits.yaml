@@ -15,3 +15,11 @@ kind: ClusterRoleBinding
 metadata: {name: readers}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: view}
 subjects: [{kind: ServiceAccount, name: db, namespace: blue}]
+---
+apiVersion: postgresql.cnpg.io/v1
+kind: Cluster
+metadata: {name: pg, namespace: blue}
+spec:
+  instances: 1
+  backup: {barmanObjectStore: {destinationPath: "s3://wal"}}
+  plugins: [{name: barman-cloud.cloudnative-pg.io, isWALArchiver: true}, {name: other}]

@@ -1,10 +1,10 @@
 //! Moves a backup's objects to the namespaces, storage classes and volumes of a restore. This reads no cluster.
 
 use super::relocation::{any_domain, move_reference, unpublish};
-use crate::hypershift;
 use crate::kinds::{CLAIM, Kind};
 use crate::object::{Object, ObjectName, text};
 use crate::portable::{ALL_SUBJECTS, RECLAIM_POLICY};
+use crate::{hypershift, passive};
 use isthmus_resources::Error;
 use isthmus_resources::restore::RestoreSpec;
 use serde_json::{Value, json};
@@ -142,6 +142,7 @@ impl Mapping {
             }
             CLAIM => self.change_class(&mut object.body),
             hypershift::HOSTED_CLUSTER => object.annotate(hypershift::RESTORED, ""),
+            _ if has_moved && self.is_second_copy => passive::stop_backups(&mut object),
             _ => {}
         }
         Some(object)

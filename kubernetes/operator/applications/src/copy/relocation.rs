@@ -5,7 +5,7 @@ use super::hub;
 use crate::collect::handle;
 use crate::kinds::{CLAIM, VOLUME};
 use crate::object::{Object, text};
-use crate::passive::Reach;
+use crate::passive::{self, Reach};
 use crate::selection::is_skipped;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -84,7 +84,7 @@ impl Capture {
                     left_out.extend((!is_skipped(&object)).then(|| object.full_name().to_string()));
                     return None;
                 }
-                _ => {}
+                _ => passive::stop_backups(&mut object),
             }
             object.set(
                 &["metadata", "namespace"],

@@ -3,7 +3,7 @@
 use crate::manifests::*;
 use crate::sites::*;
 use isthmus_applications::archive::Archive;
-use isthmus_applications::copy::{Capture, Direction, Verb};
+use isthmus_applications::copy::{Capture, Direction, Stamp, Verb};
 use isthmus_applications::{DRIVER, claims};
 use serde_json::{Value, json};
 
@@ -180,4 +180,29 @@ fn a_node_pool_arrives_before_its_tokens() {
         version.as_str().unwrap().parse::<u64>().unwrap()
     };
     assert!(version("NodePool", "pool") < version("Secret", "token"));
+}
+
+#[test]
+fn a_tests_database_does_not_archive_to_the_originals_store() {
+    let (group, archive) = ("postgresql.cnpg.io", json!({"barmanObjectStore": {}}));
+    let spec = json!({"spec": {"instances": 1, "backup": archive}});
+    let database = object(&format!("{group}/v1"), "Cluster", "pg", spec);
+    let site = Site::with(&[definition(group, "Cluster"), database]);
+    let capture = wait(Capture::read(
+        &route(&site, &site, Direction::Forward),
+        &blue(),
+    ))
+    .unwrap();
+    let namespaces = [("blue".to_owned(), "trial".to_owned())].into();
+    let (test, _) = capture.for_test(&namespaces, &[].into(), ("test", "1"));
+    let mut trial = blue();
+    trial.namespaces = vec!["trial".to_owned()];
+    let stamp = Stamp {
+        migration: "test".to_owned(),
+        namespace: "blue".to_owned(),
+        time: jiff::Timestamp::UNIX_EPOCH,
+    };
+    wait(test.copy(&route(&site, &site, Direction::Back), &trial, Some(&stamp))).unwrap();
+    let copy = site.get("Cluster", "trial", "pg").unwrap();
+    assert_eq!(copy["spec"], json!({"instances": 1}));
 }
