@@ -36,7 +36,11 @@ rules:
   - apiGroups: [stork.libopenstorage.org]
     resources: [applicationbackupschedules]
     verbs: [get, list, create, update, delete]
-  # And their locations.
+  # A failback waits for the application's restores.
+  - apiGroups: [stork.libopenstorage.org]
+    resources: [applicationrestores]
+    verbs: [list]
+  # The backup schedules' locations.
   - apiGroups: [stork.libopenstorage.org]
     resources: [backuplocations]
     verbs: [get, create, update]

@@ -1,7 +1,7 @@
 //! Backups and recovery points follow an application, and outlive its objects.
 
 use crate::applications::regions::{migrate, start};
-use crate::applications::restores::rig::Bucket;
+use crate::applications::restores::rig::{Bucket, RESTORE};
 use crate::applications::sites::{PATIENT, SCHEDULE, Site, Sites, next_second, options, until};
 use serde_json::{Value, json};
 use std::net::TcpListener;
@@ -172,8 +172,9 @@ fn long_the_passive_side_neither_backs_up_nor_starts_a_restored_copy() {
         site.cluster.apply_object(&bucket.location("blue")).unwrap();
     }
     let restore_is_refused = |site: &Site| {
-        let said =
-            site.domain_ctl("create applicationrestore back -l hub -b once -r Delete --wait");
+        let said = site.domain_ctl(
+            "create applicationrestore back -l hub -b once -r Delete --activate --wait",
+        );
         let is_refused = format!("{said:?}").contains("would start a second copy");
         assert!(said.code == Some(1) && is_refused, "{said:#?}");
     };
@@ -234,4 +235,65 @@ fn long_a_backup_is_failed_while_its_location_lacks_it() {
         );
         source.until("ApplicationBackup", "once", "/status/status", status);
     }
+}
+
+#[test]
+fn long_the_source_takes_its_backups_back_though_the_destination_is_lost_after_the_failback() {
+    let (mut sites, bucket) = (
+        Sites::start(Cluster::start(&options()).into()),
+        Bucket::start(),
+    );
+    let source = &sites.source;
+    source
+        .cluster
+        .apply_object(&bucket.location("blue"))
+        .unwrap();
+    source.done("create applicationbackupschedule shop -b hub --namespaces blue --cron @yearly");
+    sites
+        .destination
+        .until(BACKUPS, "shop", "/status/phase", "Paused");
+    sites.fail_over();
+    back_up_now(&sites.destination);
+    // So that it can't ask the destination in time.
+    source.done("suspend applicationbackupschedule shop");
+    sites.fail_back();
+    sites.destination.crash();
+    sites.source.done("resume applicationbackupschedule shop");
+    back_up_now(&sites.source);
+}
+
+#[test]
+fn long_a_restore_and_an_action_wait_for_each_other() {
+    let (sites, bucket) = (
+        Sites::start(Cluster::start(&options()).into()),
+        Bucket::start(),
+    );
+    let source = &sites.source;
+    source
+        .cluster
+        .apply_object(&bucket.location("blue"))
+        .unwrap();
+    source.done("create applicationbackup once -b hub --namespaces blue --wait");
+    let until_reason = |site: &Site, kind, name: &str, words: &str| {
+        until(|| {
+            let reason = site.get(kind, name)["status"]["reason"].to_string();
+            reason.contains(words).then_some(()).ok_or(reason)
+        });
+    };
+    // Both wait for this pod.
+    sites.ledger.lock().stuck.insert("db-0".to_owned());
+    source.done("create applicationrestore first -l hub -b once -r Delete");
+    until_reason(source, RESTORE, "first", "blue/db-0");
+    let action = sites.begin("failover");
+    let words = "ApplicationRestore blue/first has not ended";
+    until_reason(&sites.destination, "Action", &action, words);
+    source.cluster.delete(RESTORE, "blue", "first").unwrap();
+
+    until_reason(&sites.destination, "Action", &action, "db-0");
+    source.done("create applicationrestore second -l hub -b once -r Delete");
+    until_reason(source, RESTORE, "second", &action);
+    sites.ledger.lock().stuck.clear();
+    sites.end(&action, "Successful");
+    until_reason(source, RESTORE, "second", "would start a second copy");
+    sites.until_running_at(Node::B1);
 }

@@ -2,6 +2,7 @@
 
 use super::job::Job;
 use super::{course, far, stopping, switching};
+use crate::backups::moves::allow_taking_back;
 use crate::{domains, schedules};
 use isthmus_api::{DomainState, SyncStatus};
 use isthmus_applications::scale::{self, Scope, Wish};
@@ -90,6 +91,9 @@ pub async fn fail_back(job: &Job<'_>) -> Result<(), Error> {
         job.set_failed_over(false).await?
     };
     start(job, &job.site.cluster, &ALL).await?;
+    let namespaces = &job.progress.namespaces;
+    let allowed = allow_taking_back(job.site, &job.schedule, namespaces, &job.destination).await;
+    job.warn_if_failed("hand the backups back", allowed).await;
     resume_unless(job, are_others_there).await
 }
 

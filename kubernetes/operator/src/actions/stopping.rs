@@ -3,13 +3,15 @@
 use super::job::Job;
 use crate::schedules;
 use crate::site::namespace_of;
+use crate::workers::subject;
 use isthmus_api::DomainState;
 use isthmus_applications::claims::{self, Claim};
 use isthmus_applications::scale::{self, Scope, Step, Wish};
 use isthmus_applications::users;
 use isthmus_resources::action::ActionStage;
 use isthmus_resources::cluster::{edit, list, word};
-use isthmus_resources::{Cluster, Error, MigrationSchedule, marks};
+use isthmus_resources::migration::MigrationStage;
+use isthmus_resources::{ApplicationRestore, Cluster, Error, MigrationSchedule, marks};
 use kube::ResourceExt;
 
 /// With two storage clusters, every user at the other end is in the way, whatever its domain.
@@ -18,6 +20,7 @@ const NO_DOMAIN: &str = "";
 /// Failover: stops the source's workloads.
 pub async fn stop_source(job: &Job<'_>) -> Result<(), Error> {
     let (source, selection) = (&job.site.cluster, job.selection()?);
+    wait_for_restores(job, source).await?;
     check_stoppable(job, source).await?;
     pause_schedule(job).await?;
     // From now on, cleaning up the source must not delete a volume that the destination uses.
@@ -26,6 +29,40 @@ pub async fn stop_source(job: &Job<'_>) -> Result<(), Error> {
         by: Some(job.record.action.name_any()),
     };
     stop_in_order(job, source, &wish).await
+}
+
+/// Waits for the restores that have begun to write the application in this cluster: they would start it again.
+pub async fn wait_for_restores(job: &Job<'_>, cluster: &Cluster) -> Result<(), Error> {
+    if job.progress.source_is_down {
+        return Ok(());
+    }
+    let is_in_the_way = |it: &&ApplicationRestore| {
+        let (spec, status) = (&it.spec, &it.status);
+        let mut targets = Vec::from_iter(spec.namespace_mapping.values().cloned());
+        if targets.is_empty() {
+            targets.extend(status.volumes.iter().map(|it| it.source_namespace.clone()));
+            targets.push(namespace_of(*it));
+        }
+        let writes = !spec.dry_run && (spec.activate || !spec.sync_restore_with_new_backups);
+        writes
+            && status.stage != MigrationStage::Final
+            && !status.backup_path.is_empty()
+            && targets
+                .iter()
+                .any(|it| job.progress.namespaces.contains(it))
+    };
+    job.wait(job.sync_timeout(), || async {
+        let restores = match list(&cluster.all::<ApplicationRestore>()).await {
+            // Backups are not installed, or the pair has an earlier version's rights.
+            Err(error) if matches!(error.code(), Some(403 | 404)) => Vec::new(),
+            listed => listed?,
+        };
+        let running = restores.iter().filter(is_in_the_way);
+        Ok(running
+            .map(|it| format!("{} has not ended", subject(it)))
+            .collect())
+    })
+    .await
 }
 
 /// The pods of a source that is down are fenced, so they need not end.

@@ -58,6 +58,7 @@ pub async fn undo_fence(job: &Job<'_>) -> Result<(), Error> {
 
 /// Failback: makes the source ready, while the applications still run at the destination.
 pub async fn prepare_source(job: &Job<'_>) -> Result<(), Error> {
+    stopping::wait_for_restores(job, &job.destination).await?;
     stopping::pause_schedule(job).await?;
     let (source, selection) = (&job.site.cluster, job.selection()?);
     job.scale(source, &selection, &Wish::Stop { by: None }, Scope::All)

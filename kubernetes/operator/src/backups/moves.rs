@@ -9,13 +9,18 @@ use crate::schedules::followers::{key, may_move};
 use crate::site::{Site, namespace_of, static_copy};
 use isthmus_api::DomainState;
 use isthmus_applications::archive;
-use isthmus_resources::cluster::list;
-use isthmus_resources::{ApplicationBackupSchedule as Schedule, Error, MigrationSchedule, marks};
+use isthmus_resources::action::ActionStage;
+use isthmus_resources::cluster::{edit, list};
+use isthmus_resources::{
+    Action, ApplicationBackupSchedule as Schedule, Cluster, Error, MigrationSchedule, marks,
+};
 use kube::ResourceExt;
 use std::collections::BTreeSet;
 
 /// On a follower: the failover for which it has taken the backup set over. It does so once, so that two clusters can't take turns.
 pub const TAKEN_FOR: &str = "isthmus.dev/taken-for";
+/// On a schedule after a failback: the destination's name as a writer. The schedule removes it once it may run.
+pub const TAKES_BACK_FROM: &str = "isthmus.dev/takes-back-from";
 
 /// Whether this cluster's copy of an application may act.
 pub enum Activity {
@@ -90,16 +95,67 @@ impl Moves {
         })
     }
 
-    /// Refuses a restore that would start a second copy of an application.
-    pub fn check_active(&self, namespaces: &[String]) -> Result<(), Error> {
-        match namespaces.iter().find(|it| self.passive.contains(*it)) {
-            Some(name) => Err(Error::Refused(format!(
-                "the application in namespace {name} runs in another cluster, and this restore would start a second copy; \
-                 restore there, or into another namespace. If that cluster is lost, set activate"
-            ))),
-            None => Ok(()),
+    /// Why a restore into these namespaces would start a second copy of an application.
+    pub fn passive_refusal(&self, namespaces: &[String]) -> Option<String> {
+        let name = namespaces.iter().find(|it| self.passive.contains(*it))?;
+        let has_left =
+            |it: &MigrationSchedule| !it.is_static_copy() && it.status.failed_over.contains(name);
+        let if_lost = match self.schedules.iter().find(|it| has_left(it)) {
+            Some(schedule) => format!("delete MigrationSchedule {} here", key(schedule)),
+            None => "fail over".to_owned(),
+        };
+        Some(format!(
+            "the application in namespace {name} runs in another cluster, and this restore would start a second copy; \
+             restore there, or into another namespace. If that cluster is lost, {if_lost} first"
+        ))
+    }
+
+    /// The name of a failover or failback that is moving one of these namespaces, as far as the clusters answer.
+    pub async fn action_under_way(&self, site: &Site, namespaces: &[String]) -> Option<String> {
+        let overlaps = |others: &[String]| others.iter().any(|it| namespaces.contains(it));
+        for schedule in self
+            .schedules
+            .iter()
+            .filter(|it| overlaps(&it.namespaces()))
+        {
+            let mut clusters = vec![site.cluster.clone()];
+            if !schedule.is_static_copy() {
+                clusters.extend(site.destination(schedule).await);
+            }
+            for cluster in clusters {
+                let actions = list(&cluster.within::<Action>(&namespace_of(schedule))).await;
+                let moving = actions.into_iter().flatten().find(|it| {
+                    let progress = it.status.progress.as_ref();
+                    it.status.stage != ActionStage::Final
+                        && progress.is_some_and(|it| overlaps(&it.namespaces))
+                });
+                if let Some(action) = moving {
+                    return Some(action.name_any());
+                }
+            }
+        }
+        None
+    }
+}
+
+/// After a failback: lets the backup schedules of these namespaces take their sets back from the destination, even if that is lost next.
+pub async fn allow_taking_back(
+    site: &Site,
+    moving: &MigrationSchedule,
+    namespaces: &[String],
+    destination: &Cluster,
+) -> Result<(), Error> {
+    let writer = sets::writer_of(destination).await?;
+    for schedule in list(&site.cluster.all::<Schedule>()).await? {
+        let own = namespace_of(&schedule);
+        if may_move(site, moving, &own)
+            && (own == namespace_of(moving) || namespaces.contains(&own))
+        {
+            let allow = |it: &mut Schedule| marks::set(it, TAKES_BACK_FROM, &writer);
+            edit(&site.cluster.within(&own), &schedule.name_any(), allow).await?;
         }
     }
+    Ok(())
 }
 
 /// Whether the schedule's follower writes its set, and the application has failed back from there. `writer` begins with the writer's name.
@@ -108,6 +164,9 @@ pub async fn has_failed_back(
     schedule: &Schedule,
     writer: &str,
 ) -> Result<bool, Error> {
+    if marks::get(schedule, TAKES_BACK_FROM).is_some_and(|it| writer.starts_with(it)) {
+        return Ok(true);
+    }
     let own = namespace_of(schedule);
     for moving in Moves::read(site).await?.schedules {
         if moving.is_static_copy() || !may_move(site, &moving, &own) {

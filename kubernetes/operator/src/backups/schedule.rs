@@ -3,7 +3,7 @@
 //! A run is listed as `Pending` before its backup is created, so a killed operator neither loses one nor starts two.
 
 use super::admission::{self, Obstacle};
-use super::moves::{self, Activity, TAKEN_FOR};
+use super::moves::{self, Activity, TAKEN_FOR, TAKES_BACK_FROM};
 use super::retention::{self, Limits};
 use super::{location, names, sets, stored, timing};
 use crate::controller::{Next, Reconciler};
@@ -100,6 +100,10 @@ impl Worker {
         }
         self.follow(admitted.is_ok()).await?;
         let (repository, limits) = admitted?;
+        if marks::get(&self.schedule, TAKES_BACK_FROM).is_some() {
+            let forget = |it: &mut Schedule| marks::remove(it, TAKES_BACK_FROM);
+            self.schedule = edit(&self.schedules, &name, forget).await?;
+        }
         if self.unfinished().is_none() && self.retained != limits {
             let applied = retention::apply(&self.site, &self.schedule, &repository, &limits).await;
             if !matches!(applied, Ok(None)) {

@@ -66,10 +66,8 @@ pub async fn attempt(record: &mut Record<'_>, memory: &mut Memory) -> Result<(),
         may_clean_all: marks::is_set(&record.restore, CLEANUP_ALL_CONFIRMED),
     };
     let plan = Plan::make(request).boxed().await?;
+    check_active(record, &plan).await?;
     if !record.restore.status.applied {
-        if !request.is_passive && !spec.activate {
-            Moves::read(site).await?.check_active(plan.namespaces())?;
-        }
         // The application's own webhook may be down. It is relaxed before the second rehearsal.
         match plan.rehearse().boxed().await {
             Err(error) if error.is_passing() && !spec.dry_run => {}
@@ -123,6 +121,28 @@ pub async fn attempt(record: &mut Record<'_>, memory: &mut Memory) -> Result<(),
         false => (outcomes[1], format!("{text}; {}", some_of(&shortfalls))),
     };
     Ok(())
+}
+
+/// A restore writes only where the application runs. It lets an action finish first, and an action waits for one that has begun.
+async fn check_active(record: &Record<'_>, plan: &Plan<'_>) -> Result<(), Halt> {
+    if record.is_passive() {
+        return Ok(());
+    }
+    let (moves, restore) = (Moves::read(record.site).await?, &record.restore);
+    if restore.status.backup_path.is_empty()
+        && !restore.spec.dry_run
+        && let Some(action) = moves.action_under_way(record.site, plan.namespaces()).await
+    {
+        let text = format!("action {action} is under way");
+        let created = restore.metadata.creation_timestamp.as_ref();
+        let waited = created.map(|it| times::now().duration_since(it.0).unsigned_abs());
+        return Err(match waited > Some(record.site.options.sync_timeout) {
+            true => Halt::Ended(format!("{text}; restore again when it has ended")),
+            false => Halt::Waiting(text),
+        });
+    }
+    let refusal = moves.passive_refusal(plan.namespaces());
+    refusal.map_or(Ok(()), |why| Err(Error::Refused(why).into()))
 }
 
 /// Halts while a job runs, and once for a job that has failed.
