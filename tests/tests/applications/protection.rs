@@ -217,16 +217,8 @@ fn long_the_passive_side_neither_backs_up_nor_starts_a_restored_copy() {
 
 #[test]
 fn long_a_backup_is_failed_while_its_location_lacks_it() {
-    let (sites, bucket) = (
-        Sites::start(Cluster::start(&options()).into()),
-        Bucket::start(),
-    );
+    let (sites, _bucket) = with_a_backup();
     let source = &sites.source;
-    source
-        .cluster
-        .apply_object(&bucket.location("blue"))
-        .unwrap();
-    source.done("create applicationbackup once -b hub --namespaces blue --wait");
     for (path, status) in [("bucket/empty", "Failed"), ("bucket/hub", "Successful")] {
         source.patch(
             "BackupLocation",
@@ -264,16 +256,8 @@ fn long_the_source_takes_its_backups_back_though_the_destination_is_lost_after_t
 
 #[test]
 fn long_a_restore_and_an_action_wait_for_each_other() {
-    let (sites, bucket) = (
-        Sites::start(Cluster::start(&options()).into()),
-        Bucket::start(),
-    );
+    let (sites, _bucket) = with_a_backup();
     let source = &sites.source;
-    source
-        .cluster
-        .apply_object(&bucket.location("blue"))
-        .unwrap();
-    source.done("create applicationbackup once -b hub --namespaces blue --wait");
     let until_reason = |site: &Site, kind, name: &str, words: &str| {
         until(|| {
             let reason = site.get(kind, name)["status"]["reason"].to_string();
@@ -296,4 +280,28 @@ fn long_a_restore_and_an_action_wait_for_each_other() {
     sites.end(&action, "Successful");
     until_reason(source, RESTORE, "second", "would start a second copy");
     sites.until_running_at(Node::B1);
+}
+
+#[test]
+fn long_a_restore_gives_up_on_an_action_that_does_not_end() {
+    let (mut sites, _bucket) = with_a_backup();
+    (sites.source).restart_operator(&[PATIENT[0], PATIENT[1], "--sync-timeout", "3"]);
+    sites.ledger.lock().stuck.insert("db-0".to_owned());
+    let action = sites.begin("failover");
+    (sites.destination).until("Action", &action, "/status/stage", "WaitAfterScaleDown");
+    let source = &sites.source;
+    source.done("create applicationrestore late -l hub -b once -r Delete");
+    let restore = source.until(RESTORE, "late", "/status/status", "Failed");
+    let reason = restore["status"]["reason"].to_string();
+    assert!(reason.contains(&action), "{reason}");
+}
+
+/// Two sites, whose source has the location `hub` and the backup `once`.
+fn with_a_backup() -> (Sites, Bucket) {
+    let sites = Sites::start(Cluster::start(&options()).into());
+    let (source, bucket) = (&sites.source, Bucket::start());
+    let location = bucket.location("blue");
+    source.cluster.apply_object(&location).unwrap();
+    source.done("create applicationbackup once -b hub --namespaces blue --wait");
+    (sites, bucket)
 }

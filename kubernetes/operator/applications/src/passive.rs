@@ -100,3 +100,31 @@ pub(crate) fn unstoppable_owners(objects: &Inventory, pods: &[Object]) -> BTreeS
     owners.retain(|_, it| it.kind.is_custom() && !it.kind.is_workload());
     owners.into_keys().map(str::to_owned).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_second_copy_of_a_database_keeps_all_but_its_backups() {
+        let percona =
+            json!({"backup": {"image": "xtrabackup", "pitr": {"enabled": true}, "schedule": [{}]}});
+        let stopped = json!({"backup": {"image": "xtrabackup"}});
+        let zalando = json!({"teamId": "shop", "enableLogicalBackup": true});
+        for (id, before, after) in [
+            ("PerconaServerMySQL.ps.percona.com", &percona, &stopped),
+            ("PerconaXtraDBCluster.pxc.percona.com", &percona, &stopped),
+            (
+                "postgresql.acid.zalan.do",
+                &zalando,
+                &json!({"teamId": "shop"}),
+            ),
+        ] {
+            let kind = Kind::all(&[]).into_iter().find(|it| it.id == id).unwrap();
+            let mut copy = Object::new(&kind.into(), json!({"spec": before}));
+            stop_backups(&mut copy);
+            assert_eq!(copy.at(&["spec"]), after, "{id}");
+        }
+    }
+}
