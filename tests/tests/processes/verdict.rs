@@ -1,6 +1,7 @@
 //! The verdict through the loss of a site and its return, following its own advice.
 
 use crate::processes::rounds::{SOON, history, load_at, steady};
+use isthmus_api::Volume;
 use tests::Node;
 use tests::cluster::{Cluster, Options};
 use tests::link::Condition;
@@ -38,6 +39,11 @@ fn following_the_verdict_leads_from_a_lost_site_back_to_ok() {
         let line = until_verdict(&cluster, 1, "WARNING: ");
         line.contains("next: repair the network between b1 and a1")
             .then_some(())
+    });
+    // Otherwise the verdict may be OK just before the commit that drops b1, and the deactivation below would be refused.
+    wait_until("b1 has left the in-sync set", SOON, || {
+        let volume: Volume = cluster.get_at(Node::A1, &["describe", "volume", "demo"])?;
+        (volume.in_sync == ["a1"]).then_some(())
     });
     cluster.switch().heal();
     until_verdict(&cluster, 0, "OK\n");
