@@ -123,6 +123,9 @@ pub struct DeleteProtection {
     /// Delete it even if both clusters then serve its volumes
     #[arg(long)]
     pub force: bool,
+    /// At the source: also delete the protection and its copies at the receiver, where they can be undeleted for a day
+    #[arg(long, conflicts_with = "force")]
+    pub delete_copies: bool,
     /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use isthmus_api::client::ClientError;
 use isthmus_api::fallback::STREAM_BROKE_OFF;
 use isthmus_api::{ApiError, ImportVolume, Job, JobState, Progress, endpoints};
-use isthmus_transfer::stream::{Decoder, Header, Item};
+use isthmus_transfer::stream::Header;
 use std::io::{self, Cursor, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
@@ -113,24 +113,10 @@ pub fn run(client: &Client, Import::Volume(wanted): Import) -> Result<(), Failur
 
 /// Returns the header, and all bytes that were read.
 fn read_header() -> Result<(Header, Vec<u8>), String> {
-    let (mut decoder, mut start, mut piece) = (Decoder::default(), Vec::new(), [0; 4096]);
-    loop {
-        let length = io::stdin()
-            .read(&mut piece)
-            .map_err(|error| format!("can't read standard input: {error}"))?;
-        if length == 0 {
-            return Err(match decoder.finish() {
-                Err(error) if !start.is_empty() => error.to_string(),
-                _ => "standard input is empty".to_owned(),
-            });
-        }
-        start.extend_from_slice(&piece[..length]);
-        decoder.push(&piece[..length]);
-        if let Some(Item::Header(header, _)) =
-            decoder.next_item().map_err(|error| error.to_string())?
-        {
-            return Ok((*header, start));
-        }
+    match Header::read(&mut io::stdin()) {
+        Ok(found) => found.ok_or_else(|| "standard input is empty".to_owned()),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(error.to_string()),
+        Err(error) => Err(format!("can't read standard input: {error}")),
     }
 }
 

@@ -138,13 +138,18 @@ pub fn switch(client: &Client, wanted: &NamedProtection, suspends: bool) -> Resu
 pub fn delete(client: &Client, wanted: &DeleteProtection) -> Result<(), Failure> {
     let query = DeleteProtectionQuery {
         force: wanted.force,
+        delete_copies: wanted.delete_copies,
         reason: wanted.reason.clone(),
+    };
+    let copies = match wanted.delete_copies {
+        true => ", and the peer is asked to delete its copies",
+        false => "",
     };
     several::delete("protections", &wanted.which, |name| {
         let gone = client.call(&endpoints::delete_protection(name, &query))?;
         output::print(&gone, |_| {
             format!(
-                "Protection {name} deleted successfully at this end; its volumes are now ordinary volumes\n"
+                "Protection {name} deleted successfully at this end; its volumes are now ordinary volumes{copies}\n"
             )
         })
     })

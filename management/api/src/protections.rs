@@ -224,6 +224,9 @@ pub struct ChangeProtection {
 pub struct DeleteProtectionQuery {
     /// Delete it even though its volumes then take clients at both ends.
     pub force: bool,
+    /// At the source: have the receiver delete the protection and its copies, which can be undeleted there for a day. Needs level 4.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub delete_copies: bool,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
 }

@@ -58,6 +58,9 @@ pub struct Snapshot {
 pub struct SnapshotVolume {
     /// The volume's name.
     pub name: String,
+    /// Its name when the snapshot was taken; omitted unless it has been renamed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub original_name: Option<String>,
     /// The volume's ID.
     pub id: u64,
     /// Whether the volume was deleted. Its part of the snapshot is removed when the volume is erased.

@@ -172,6 +172,8 @@ pub enum Step {
         for_us: Micros,
     },
     DeleteProtection,
+    /// Deletes the protection, and has the peer delete its copies.
+    DeleteWithCopies,
     Protect,
     ChangeProtection {
         keep: u16,

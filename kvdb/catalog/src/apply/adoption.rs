@@ -191,6 +191,7 @@ impl Catalog {
                 holds: [].into(),
                 original_ms: None,
                 later_times: [].into(),
+                original_names: [].into(),
                 provenances: [].into(),
             },
         };

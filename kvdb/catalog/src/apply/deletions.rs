@@ -69,10 +69,8 @@ impl Catalog {
             self.check_provisioning(volume.lasting_replicas(), volume.bytes)?;
         }
         let what = format!("undeleted volume {} ({id}) as {name}", volume.name);
-        self.volumes.edit(id, |volume| {
-            name.clone_into(&mut volume.name);
-            volume.deletion = None;
-        });
+        self.rename_volume(id, name);
+        self.volumes.edit(id, |volume| volume.deletion = None);
         Ok(Outcome::Audited(Answer::Volume(id), what))
     }
 
@@ -179,10 +177,8 @@ impl Catalog {
             let others = (id.0..).map(|number| format!("{old:.32}-deleted-{number}"));
             let mut names = std::iter::once(old.clone()).chain(others);
             let free = names.find(|name| self.volumes.named(name).is_none());
-            self.volumes.edit(id, |volume| {
-                volume.name = free.unwrap_or(old);
-                volume.deletion = None;
-            });
+            self.rename_volume(id, &free.unwrap_or(old));
+            self.volumes.edit(id, |volume| volume.deletion = None);
         }
     }
 

@@ -4,9 +4,11 @@
 //! and a receiver's newest one is deleted only for a later one. Content that is in no point is overwritten only after a snapshot of it.
 //!
 //! Reading order: `peers`, `protections`, `points` (cutting them), `flaws` (which are usable), `keeping`, `transfers`, `copies` (their
-//! identities and settings), `roles`, `failovers`, `hearing` (what the peer says), `scheduled` (schedules and backups of copies).
+//! identities and settings), `roles`, `failovers`, `hearing` (what the peer says), `discarding` (copies that the source no longer wants),
+//! `scheduled` (schedules and backups of copies).
 
 mod copies;
+mod discarding;
 mod failovers;
 mod flaws;
 mod hearing;
@@ -105,6 +107,7 @@ impl Catalog {
                 chooses_volumes,
             } => self.change_protection(name, plan, *chooses_volumes, at_ms),
             C::Delete { force } => self.delete_protection(name, *force),
+            C::DeleteWithCopies => self.delete_with_copies(name),
             C::Sync => self.want_point(name),
             C::Cut {
                 after,

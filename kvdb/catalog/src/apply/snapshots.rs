@@ -73,6 +73,7 @@ impl Catalog {
             holds: [].into(),
             original_ms: (created_ms != at_ms).then_some(at_ms),
             later_times,
+            original_names: [].into(),
             provenances: [].into(),
         };
         self.snapshots.insert(id, record);

@@ -250,6 +250,21 @@ impl Catalog {
         Ok(volume)
     }
 
+    /// Gives the volume a free name. Its snapshots remember the name that it had in them.
+    pub(super) fn rename_volume(&mut self, id: VolumeId, name: &str) {
+        let old = self.volume_names(&[id]).concat();
+        if self.level >= crate::level::Level::FOURTH && old != name {
+            for snapshot in Vec::from_iter(self.snapshots.of(id).map(|it| it.0)) {
+                self.snapshots.edit(snapshot, |it| {
+                    if it.original_names.entry(id).or_insert(old.clone()) == name {
+                        it.original_names.remove(&id);
+                    }
+                });
+            }
+        }
+        self.volumes.edit(id, |it| name.clone_into(&mut it.name));
+    }
+
     pub(super) fn check_unpublished(&self, volume: &VolumeRecord) -> Result<(), Refusal> {
         match volume.published {
             None => Ok(()),

@@ -92,6 +92,9 @@ struct FourthLevel {
     schedule_rates: BTreeMap<String, u64>,
     repository_health: BTreeMap<String, crate::RepositoryHealth>,
     later_times: BTreeMap<SnapshotId, BTreeMap<VolumeId, u64>>,
+    discarded_protections: BTreeMap<String, BTreeSet<u64>>,
+    original_names: BTreeMap<SnapshotId, BTreeMap<VolumeId, String>>,
+    taken_over_protections: BTreeMap<String, BTreeSet<u64>>,
 }
 
 impl FourthLevel {
@@ -114,6 +117,17 @@ impl FourthLevel {
             later_times: column(&catalog.snapshots, |it| {
                 Some(it.later_times.clone()).filter(|it| !it.is_empty())
             }),
+            original_names: column(&catalog.snapshots, |it| {
+                Some(it.original_names.clone()).filter(|it| !it.is_empty())
+            }),
+            taken_over_protections: (catalog.far.peers.iter())
+                .filter(|(_, it)| !it.taken_over.is_empty())
+                .map(|(name, it)| (name.clone(), it.taken_over.clone()))
+                .collect(),
+            discarded_protections: (catalog.far.peers.iter())
+                .filter(|(_, it)| !it.discarded.is_empty())
+                .map(|(name, it)| (name.clone(), it.discarded.clone()))
+                .collect(),
             schedule_rates: (catalog.schedules.iter())
                 .filter_map(|(name, it)| Some((name.clone(), it.bytes_per_second_max?)))
                 .collect(),
@@ -236,6 +250,7 @@ impl Additions {
             snapshot.provenances = self.third.provenances.remove(id).unwrap_or_default();
             snapshot.original_ms = self.fourth.original_times.remove(id);
             snapshot.later_times = self.fourth.later_times.remove(id).unwrap_or_default();
+            snapshot.original_names = self.fourth.original_names.remove(id).unwrap_or_default();
             let mut owners = self.fourth.hold_owners.remove(id).unwrap_or_default();
             for (tag, hold) in &mut snapshot.holds {
                 hold.owner = owners.remove(tag);
@@ -250,6 +265,10 @@ impl Additions {
                 .protection_details
                 .remove(name)
                 .unwrap_or_default();
+        }
+        for (name, peer) in &mut self.third.peers {
+            peer.taken_over = (self.fourth.taken_over_protections.remove(name)).unwrap_or_default();
+            peer.discarded = (self.fourth.discarded_protections.remove(name)).unwrap_or_default();
         }
         for (name, repository) in &mut self.third.repositories {
             repository.health = self

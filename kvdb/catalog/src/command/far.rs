@@ -35,7 +35,8 @@ impl FarCommand {
                 | C::Inspected { .. }
                 | C::Prune(_)
                 | C::Suspend(_)
-                | C::FailOverWithDamage { .. },
+                | C::FailOverWithDamage { .. }
+                | C::DeleteWithCopies,
             ) => Level::FOURTH,
             FarCommand::Invite(..) | FarCommand::Peer(..) | FarCommand::Protection(..) => {
                 Level::THIRD
@@ -137,4 +138,6 @@ pub enum ProtectionCommand {
     Suspend(bool),
     /// [`ProtectionCommand::FailOver`], with zeroes for the bad blocks that it has to restore.
     FailOverWithDamage { point: Option<u64>, turn: u64 },
+    /// Ends it at the source, and asks the receiver to delete it with its copies.
+    DeleteWithCopies,
 }

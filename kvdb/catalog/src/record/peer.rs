@@ -55,6 +55,12 @@ pub struct PeerRecord {
     pub refused: BTreeMap<u64, String>,
     /// The ids of protections that were deleted here, for as long as it offers them.
     pub ended: BTreeSet<u64>,
+    /// The ended protections whose copies it is asked to delete. Empty below level 4, and stored apart from this released form.
+    #[serde(skip)]
+    pub discarded: BTreeSet<u64>,
+    /// The ended protections that this cluster had failed over, and that the peer may still serve. Stored in the same way.
+    #[serde(skip)]
+    pub taken_over: BTreeSet<u64>,
 }
 
 /// How two clusters reach and recognize each other.

@@ -7,7 +7,7 @@ use super::schedule::Keep;
 use super::volume::{IoLimits, VolumePolicy};
 use isthmus_engine::{SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// See [`super::ProtectionRecord::details`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +50,12 @@ pub struct PeerDetails {
     pub installation: u64,
     /// The options of the shared protections, by name.
     pub options: BTreeMap<String, ProtectionOptions>,
+    /// The ids of deleted protections whose copies are no longer wanted.
+    #[serde(default)]
+    pub discarded: BTreeSet<u64>,
+    /// The ids of protections that were deleted after a failover of which the peer had not heard.
+    #[serde(default)]
+    pub taken_over: BTreeSet<u64>,
 }
 
 /// Why a point is not usable, least serious first.

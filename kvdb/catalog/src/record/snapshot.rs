@@ -34,6 +34,9 @@ pub struct SnapshotRecord {
     /// The times of the members whose data is newer than `created_ms`, which a far copy has set back. Stored like `holds`.
     #[serde(skip)]
     pub later_times: BTreeMap<VolumeId, u64>,
+    /// The names that renamed members had when it was taken. CSI snapshot handles contain them. Stored like `holds`, from level 4.
+    #[serde(skip)]
+    pub original_names: BTreeMap<VolumeId, String>,
 }
 
 /// Keeps a snapshot from being deleted, and its deleted volumes from being erased.

@@ -89,8 +89,11 @@ impl Handler for endpoints::change_protection {
 
 impl Handler for endpoints::delete_protection {
     async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
-        let delete = ProtectionCommand::Delete {
-            force: self.query.force,
+        let delete = match self.query.delete_copies {
+            true => ProtectionCommand::DeleteWithCopies,
+            false => ProtectionCommand::Delete {
+                force: self.query.force,
+            },
         };
         command(&api, (&call, &self.query.reason), &self.name, delete).await?;
         Ok(ProtectionDeleted { name: self.name })

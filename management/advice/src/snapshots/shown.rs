@@ -130,6 +130,7 @@ impl Part<'_> {
         let cut = taken.members.get(&self.id).and_then(|it| it.cut);
         SnapshotVolume {
             name: record.name.clone(),
+            original_name: taken.original_names.get(&self.id).cloned(),
             id: self.id.0,
             deleted: record.deletion.is_some(),
             bytes: cut.map_or(record.bytes, |cut| cut.bytes),

@@ -22,6 +22,7 @@ fn extend(catalog: &mut Catalog) -> Answer {
         holds: [].into(),
         original_ms: None,
         later_times: [].into(),
+        original_names: [].into(),
         provenances: [].into(),
         name: format!("s{}", volume.0),
         created_ms: 0,

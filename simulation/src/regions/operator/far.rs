@@ -104,6 +104,7 @@ impl Operator {
             Step::DeleteProtection => ProtectionCommand::Delete {
                 force: turn % 2 == 0,
             },
+            Step::DeleteWithCopies => ProtectionCommand::DeleteWithCopies,
             Step::FailOver { to_older } => {
                 let number = self
                     .world

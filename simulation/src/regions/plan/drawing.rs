@@ -92,12 +92,16 @@ const FAR: &[Make] = &[
         ]
     },
     |_, side, _| vec![(side, Step::DeletePoint), (side, Step::Confirm)],
-    |_, side, _| {
-        vec![
+    |_, side, for_us| match for_us % 2 {
+        0 => vec![
             (side, Step::DeleteProtection),
             (side.other(), Step::DeleteProtection),
             (side, Step::Protect),
-        ]
+        ],
+        _ => vec![
+            (Side::Source, Step::DeleteWithCopies),
+            (side, Step::Protect),
+        ],
     },
     |_, side, _| {
         vec![

@@ -175,7 +175,10 @@ impl World {
             || self.plan.steps.iter().any(|it| {
                 matches!(
                     it.step,
-                    Step::DeletePoint | Step::DeleteProtection | Step::Reinstall { .. }
+                    Step::DeletePoint
+                        | Step::DeleteProtection
+                        | Step::DeleteWithCopies
+                        | Step::Reinstall { .. }
                 )
             })
     }

@@ -1,5 +1,5 @@
-//! What this cluster tells a peer, and what it does with the peer's answer. A peer is not trusted: all that it says is bounded, and none of
-//! it deletes data.
+//! What this cluster tells a peer, and what it does with the peer's answer. A peer is not trusted: all that it says is bounded, and it can
+//! delete only its own copies, after the minimum retention.
 
 use crate::answer::{Answer, Refusal};
 use crate::apply::{Outcome, cut};
@@ -41,6 +41,8 @@ impl Catalog {
             options: shared
                 .map(|(name, it)| (name.clone(), it.details.options))
                 .collect(),
+            discarded: peer.discarded.clone(),
+            taken_over: peer.taken_over.clone(),
         })
     }
 
@@ -109,7 +111,14 @@ impl Catalog {
         peer.refused.clear();
         peer.ended
             .retain(|id| said.protections.values().any(|it| it.id == *id));
-        let (ended, mut news) = (peer.ended.clone(), Vec::new());
+        peer.discarded = &peer.discarded & &peer.ended;
+        peer.taken_over = &peer.taken_over & &peer.ended;
+        let ended = peer.ended.clone();
+        // First, because a new protection may need the copies' names.
+        let mut news = match details {
+            Some(details) => self.discard_copies(cluster_id, details, cause.at_ms)?,
+            None => Vec::new(),
+        };
         for (name, state) in &said.protections {
             let is_known = (self.far.shared_with(cluster_id)).any(|(_, it)| it.id == state.id);
             if is_known || ended.contains(&state.id) || !state.standing.role.sends() {
@@ -132,6 +141,9 @@ impl Catalog {
                 .map(|(name, it)| (name.clone(), it.id)),
         ) {
             let state = said.protections.get(&name).filter(|it| it.id == id);
+            if state.is_none() && details.is_some_and(|it| it.taken_over.contains(&id)) {
+                news.extend(self.hear_of_takeover(&name, cause.at_ms)?);
+            }
             let has_details = self.level >= Level::FOURTH;
             self.edit_protection(&name, |it| {
                 if has_details {
@@ -153,6 +165,28 @@ impl Catalog {
             true => Outcome::done(true),
             false => Outcome::Audited(Answer::Done, news.join("; ")),
         })
+    }
+
+    /// The peer has failed over and then deleted the protection, so it announces no standing any more. Its failover is the later one
+    /// only if it was this end's receiver before.
+    fn hear_of_takeover(&mut self, name: &str, at_ms: u64) -> Result<Option<String>, Refusal> {
+        let record = self.protection(name)?;
+        let (ours, theirs) = (&record.standing, record.heard.as_ref());
+        let has_followed = theirs.is_some_and(|it| {
+            !it.standing.role.sends()
+                && it.standing.direction.relation(&ours.direction) == Relation::Same
+        });
+        if !(ours.role.sends() && has_followed) {
+            return Ok(None);
+        }
+        let standing = Standing {
+            role: Role::Superseded,
+            direction: ours.direction.clone(),
+        };
+        self.set_standing(name, standing, at_ms);
+        Ok(Some(format!(
+            "the peer has failed protection {name} over, and deleted it; its volumes take no clients here"
+        )))
     }
 
     /// Makes this end the receiver of a protection that the peer offers. Returns the end of the text for the audit trail.

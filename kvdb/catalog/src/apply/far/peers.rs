@@ -135,6 +135,8 @@ impl Catalog {
             unreachable: None,
             refused: [].into(),
             ended: [].into(),
+            discarded: [].into(),
+            taken_over: [].into(),
         });
         (record.pairing, record.generation, record.unreachable) = (pairing.clone(), None, None);
         record.change(change);

@@ -264,7 +264,11 @@ impl Catalog {
         }
         self.far.protections.remove(name);
         if let Some(peer) = self.far.peer_with_id(record.peer).map(|it| it.0.to_owned()) {
-            self.paired_mut(&peer, record.peer)?.ended.insert(record.id);
+            let is_unaware = (record.heard.as_ref()).is_some_and(|it| it.standing.role.sends());
+            let is_taken_over = self.level >= Level::FOURTH && record.serves() && is_unaware;
+            let peer = self.paired_mut(&peer, record.peer)?;
+            peer.ended.insert(record.id);
+            peer.taken_over.extend(is_taken_over.then_some(record.id));
         }
         Ok(Outcome::Audited(
             Answer::Done,

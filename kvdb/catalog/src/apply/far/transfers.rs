@@ -191,8 +191,7 @@ impl Catalog {
         let old = self.volume_names(&[id]).concat();
         let mut others = (id.0..).map(|it| format!("{old:.32}-replaced-{it}"));
         let free = others.find(|it| self.volumes.named(it).is_none());
-        self.volumes
-            .edit(id, |it| it.name = free.unwrap_or_default());
+        self.rename_volume(id, &free.unwrap_or_default());
         self.edit_protection(name, |it| _ = it.renamed.insert(id, old));
     }
 
@@ -211,7 +210,7 @@ impl Catalog {
                 Some(_) => continue,
                 None => {}
             }
-            self.volumes.edit(*id, |it| it.name.clone_from(old));
+            self.rename_volume(*id, old);
             self.edit_protection(name, |it| _ = it.renamed.remove(id));
         }
     }

@@ -460,3 +460,98 @@ fn two_sources_that_version_0_3_has_left_with_the_same_turns_can_be_reversed() {
     cluster.done(protection(ProtectionCommand::Reverse));
     assert_eq!(cluster.p().standing.role, Role::Receiver);
 }
+
+/// The peer's answer after it has deleted `p` with its copies.
+fn discarded(installation: u64) -> Command {
+    let details = PeerDetails {
+        installation,
+        discarded: [1].into(),
+        ..PeerDetails::default()
+    };
+    peer(PeerCommand::HeardInDetail(
+        PEER_ID,
+        Announcement::default(),
+        details,
+    ))
+}
+
+#[test]
+fn discarded_copies_can_be_undeleted_with_their_points() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(heard(7, |_| {}));
+    cluster.done(discarded(7));
+    assert!(cluster.catalog.protection("p").is_err());
+    assert!(cluster.catalog.is_deleted(DEMO));
+    assert_eq!(cluster.catalog.snapshots.of(DEMO).count(), 3);
+}
+
+#[test]
+fn copies_are_not_discarded_while_they_may_be_irreplaceable() {
+    let retention = PeerChange {
+        retention_ms_min: Some(1_000_000),
+        ..PeerChange::default()
+    };
+    for (obstacle, installation) in [
+        (None, 8),
+        (Some(fail_over(None)), 7),
+        (Some(protection(ProtectionCommand::Suspend(true))), 7),
+        (Some(peer(PeerCommand::Change(retention))), 7),
+    ] {
+        let mut cluster = Cluster::receiver();
+        cluster.done(heard(7, |_| {}));
+        obstacle
+            .clone()
+            .into_iter()
+            .for_each(|it| _ = cluster.done(it));
+        cluster.done(discarded(installation));
+        assert!(cluster.catalog.protection("p").is_ok(), "{obstacle:?}");
+        assert!(!cluster.catalog.is_deleted(DEMO), "{obstacle:?}");
+    }
+}
+
+#[test]
+fn only_the_source_has_the_copies_deleted() {
+    let mut cluster = Cluster::receiver();
+    cluster.refused(protection(ProtectionCommand::DeleteWithCopies));
+    cluster.done(fail_over(None));
+    cluster.done(protection(ProtectionCommand::DeleteWithCopies));
+    assert!(!cluster.catalog.is_deleted(DEMO));
+    let asked = |catalog: &Catalog| {
+        let details = catalog.details_for(catalog.peer("far").unwrap());
+        details.unwrap().discarded.len()
+    };
+    let stored = Catalog::decode(&cluster.catalog.encode().unwrap()).unwrap();
+    assert_eq!(asked(&stored), 1);
+    cluster.done(heard(7, |_| {}));
+    assert_eq!(asked(&cluster.catalog), 1, "the peer still has it");
+    cluster.done(peer(PeerCommand::Heard(PEER_ID, Announcement::default())));
+    assert_eq!(asked(&cluster.catalog), 0);
+}
+
+#[test]
+fn a_failover_is_still_announced_when_its_protection_is_deleted() {
+    let announced = |catalog: &Catalog| {
+        let details = catalog.details_for(catalog.peer("far").unwrap());
+        details.unwrap().taken_over.len()
+    };
+    let mut cluster = Cluster::receiver();
+    cluster.done(fail_over(None));
+    cluster.done(protection(ProtectionCommand::DeleteWithCopies));
+    let stored = Catalog::decode(&cluster.catalog.encode().unwrap()).unwrap();
+    assert_eq!(announced(&stored), 1);
+    cluster.done(peer(PeerCommand::Heard(PEER_ID, Announcement::default())));
+    assert_eq!(announced(&cluster.catalog), 0);
+}
+
+#[test]
+fn an_earlier_takeover_does_not_supersede_a_later_failover() {
+    let mut cluster = Cluster::receiver();
+    cluster.done(fail_over(None));
+    let details = PeerDetails {
+        taken_over: [1].into(),
+        ..PeerDetails::default()
+    };
+    let said = Announcement::default();
+    cluster.done(peer(PeerCommand::HeardInDetail(PEER_ID, said, details)));
+    assert!(cluster.p().serves());
+}

@@ -37,6 +37,7 @@ fn upgraded_receiver() -> Catalog {
             holds: [].into(),
             original_ms: None,
             later_times: [].into(),
+            original_names: [].into(),
             provenances: [(DB, provenance)].into(),
         };
         catalog.snapshots.insert(snapshot, record);

@@ -1,0 +1,76 @@
+//! A source that deletes a protection can ask the receiver to delete its copies too (decision 91).
+//!
+//! The receiver deletes only data that came from that source, and keeps it as deleted volumes for a day (I22).
+
+use crate::answer::{Answer, Refusal};
+use crate::apply::Outcome;
+use crate::record::{Catalog, Membership, PeerDetails, ProtectionRecord, Role};
+use isthmus_engine::VolumeId;
+
+/// The time for which a discarded copy can be undeleted.
+const KEPT_MS: u64 = 86_400_000;
+
+impl Catalog {
+    pub(super) fn delete_with_copies(&mut self, name: &str) -> Result<Outcome, Refusal> {
+        let record = self.serving_protection(name)?;
+        let (id, cluster_id) = (record.id, record.peer);
+        self.delete_protection(name, false)?;
+        if let Some(peer) = self.far.peer_with_id(cluster_id).map(|it| it.0.to_owned()) {
+            self.paired_mut(&peer, cluster_id)?.discarded.insert(id);
+        }
+        Ok(Outcome::Audited(
+            Answer::Done,
+            format!("deleted protection {name}, and asked its peer to delete the copies"),
+        ))
+    }
+
+    /// Deletes the protections that the peer has discarded, with their copies. Returns the texts for the audit trail.
+    pub(super) fn discard_copies(
+        &mut self,
+        cluster_id: u64,
+        details: &PeerDetails,
+        at_ms: u64,
+    ) -> Result<Vec<String>, Refusal> {
+        let discarded = (self.far.shared_with(cluster_id))
+            .filter(|(_, it)| self.may_discard(it, details, at_ms))
+            .map(|(name, it)| (name.clone(), self.received_volumes(it)));
+        let mut news = Vec::new();
+        for (name, copies) in Vec::from_iter(discarded) {
+            let mut what = format!(
+                "deleted protection {name} and {} copies, as its source has asked; they can be undeleted for {} s",
+                copies.len(),
+                KEPT_MS / 1000
+            );
+            self.delete_protection(&name, true)?;
+            for id in copies {
+                self.purge_excess(&mut what, Catalog::DELETED_MAX - 1);
+                self.mark_deleted(id, at_ms, KEPT_MS);
+            }
+            news.push(what);
+        }
+        Ok(news)
+    }
+
+    fn may_discard(&self, record: &ProtectionRecord, details: &PeerDetails, at_ms: u64) -> bool {
+        let retention_ms =
+            (self.far.peer_with_id(record.peer)).map_or(0, |it| it.1.retention_ms_min);
+        let is_retained = |ms: u64| retention_ms > 0 && ms.saturating_add(retention_ms) > at_ms;
+        details.discarded.contains(&record.id)
+            && record.details.peer_installation == Some(details.installation)
+            && record.standing.role == Role::Receiver
+            && !(record.has_own_writes || record.is_doubted || record.details.options.is_suspended)
+            && !self
+                .points(record)
+                .filter_map(|it| it.received_ms)
+                .any(is_retained)
+    }
+
+    /// A former member that is in no received point was never sent to the peer, so this may be its only copy.
+    fn received_volumes(&self, record: &ProtectionRecord) -> Vec<VolumeId> {
+        let has_arrived = |id: &VolumeId| {
+            (self.points(record)).any(|it| it.received_ms.is_some() && self.covers(it, *id))
+        };
+        let former = record.volumes(Membership::Former).filter(has_arrived);
+        record.volumes(Membership::Current).chain(former).collect()
+    }
+}
