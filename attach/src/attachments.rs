@@ -165,6 +165,7 @@ impl Attachments {
         partitions: Partitions,
         launch: Launch,
     ) -> Result<Device, AttachError> {
+        let is_new = self.base(volume)?.is_none();
         if !self.lives(volume)? {
             self.clear(volume)?;
             self.start(volume, launch)?;
@@ -175,6 +176,9 @@ impl Attachments {
                 .map(Device::Loop)
                 .map_err(|error| system("a loop device", &error))?,
         };
+        if is_new {
+            make_writable(device);
+        }
         hide(device, partitions);
         info!(volume, device = %device.path().display(), "attached");
         Ok(device)
@@ -266,6 +270,7 @@ impl Attachments {
             if !partitions::of(&device.path()).is_empty() {
                 hide(device, Partitions::Hidden);
             }
+            make_writable(device);
             let freed = match device {
                 Device::Loop(device) => device.free(),
                 Device::Nbd(device) => device.free(),
@@ -371,6 +376,15 @@ fn hide(device: Device, partitions: Partitions) {
         && let Err(error) = partitions::remove(device)
     {
         warn!(%error, "a partition of the volume stays visible: stop whatever uses it on this machine");
+    }
+}
+
+/// The kernel keeps a device read-only for its number's next user.
+fn make_writable(device: Device) {
+    if device.is_read_only().unwrap_or(false)
+        && let Err(error) = device.set_read_only(false)
+    {
+        warn!(%error, device = %device.path().display(), "the device stays read-only: run `blockdev --setrw` on it");
     }
 }
 

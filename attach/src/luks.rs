@@ -22,10 +22,11 @@ use tracing::info;
 /// The first bytes of an encrypted volume.
 pub const MAGIC: &[u8] = b"LUKS\xba\xbe";
 /// The space before the data; cryptsetup's default.
-const HEADER_BYTES: u64 = 16 << 20;
+pub const HEADER_BYTES: u64 = 16 << 20;
 /// The part that a new header uses: two copies of the metadata, and one key slot.
 const USED_HEADER_BYTES: usize = 512 << 10;
-const VOLUME_BYTES_MIN: u64 = 2 * HEADER_BYTES;
+/// The smallest volume that gets a header.
+pub const VOLUME_BYTES_MIN: u64 = 2 * HEADER_BYTES;
 /// It fits into any pipe.
 const KEY_BYTES_MAX: usize = 4096;
 /// The default cost is up to 1 GiB of memory, and after a failover a machine unlocks many volumes at once.

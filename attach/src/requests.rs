@@ -12,11 +12,13 @@
 //! Threads: a submitter sends its requests itself if it can do so without waiting (`sending`). The *sender* makes connections and sends
 //! the rest; a *receiver* for each connection takes the replies.
 
+mod overlay;
 mod sending;
 mod unflushed;
 
 use super::link::Link;
 use super::nbd::{self, Export};
+use overlay::Overlay;
 use parking_lot::{Condvar, Mutex};
 use sending::{By, Gathering};
 use std::collections::{BTreeMap, BTreeSet};
@@ -233,6 +235,7 @@ impl Shared {
 #[derive(Clone)]
 pub struct Requests {
     shared: Arc<Shared>,
+    overlay: Option<Arc<Overlay>>,
 }
 
 impl Requests {
@@ -261,7 +264,17 @@ impl Requests {
         let sender = thread::Builder::new()
             .name("nbd-sender".to_owned())
             .spawn(move || live(&ours, stream, dial))?;
-        Ok((Requests { shared }, sender))
+        let overlay = None;
+        Ok((Requests { shared, overlay }, sender))
+    }
+
+    /// Keeps all changes on this machine from now on, and sends only reads. Call it before the first request.
+    ///
+    /// # Errors
+    /// The system has no more files.
+    pub fn add_overlay(&mut self) -> io::Result<()> {
+        self.overlay = Some(Arc::new(Overlay::new()?));
+        Ok(())
     }
 
     /// Sends a request, some time; `done` is called once.
@@ -278,6 +291,11 @@ impl Requests {
         done: Done,
         has_more: impl FnOnce() -> bool,
     ) {
+        let done = match (&self.overlay, &action) {
+            (None, _) => done,
+            (Some(overlay), Action::Read(_)) => overlay.after_read(offset, done),
+            (Some(overlay), _) => return done(overlay.change(&action, offset)),
+        };
         let mut state = self.shared.state.lock();
         if state.over || state.stopping {
             drop(state);

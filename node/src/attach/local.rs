@@ -228,8 +228,6 @@ impl Local {
         if let Some(device) = self.device()? {
             persist(patience, || self.check_unused(device))?;
             self.flush(device)?;
-            // A loop device would keep that for its next user.
-            device.set_read_only(false)?;
         }
         let mut others = Vec::new();
         for other in self.namesakes()? {

@@ -23,7 +23,8 @@ fn without_sender() -> (Requests, Peer) {
     });
     let (server, _) = listener.accept().unwrap();
     server.set_read_timeout(Some(LIMIT)).unwrap();
-    (Requests { shared }, Peer(server))
+    let overlay = None;
+    (Requests { shared, overlay }, Peer(server))
 }
 
 fn read(requests: &Requests, has_more: bool) {
