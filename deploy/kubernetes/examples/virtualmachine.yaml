@@ -1,4 +1,5 @@
 # A KubeVirt machine on an Isthmus volume. Put a system on the claim first, for example with `virtctl image-upload`.
+# For DataVolumes, apply ../kubevirt/storageprofiles.yaml.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -1,9 +1,10 @@
 //! The services of csi-addons, through which Ramen fences a site and steers far copies (decision 75). They are on the driver's socket.
 //!
-//! This file is their identity service. The others: [`fence`], [`replication`], [`groups`], and the node's reclaim of space.
+//! This file is their identity service. The others: [`fence`], [`replication`], [`groups`] and [`reclaim`].
 
 mod fence;
 mod groups;
+mod reclaim;
 mod replication;
 mod roles;
 mod sites;
@@ -38,11 +39,15 @@ fn capabilities(driver: &Driver) -> GetCapabilitiesResponse {
     };
     let group =
         |it: volume_group::Type| Type::VolumeGroup(capability::VolumeGroup { r#type: it.into() });
+    let reclaim = |it: reclaim_space::Type| {
+        Type::ReclaimSpace(capability::ReclaimSpace { r#type: it.into() })
+    };
     let mut all = Vec::new();
     if driver.controller {
         all.extend([
             service(service::Type::ControllerService),
             fence(network_fence::Type::NetworkFence),
+            reclaim(reclaim_space::Type::Offline),
             Type::VolumeReplication(capability::VolumeReplication {
                 r#type: volume_replication::Type::VolumeReplication.into(),
             }),
@@ -58,9 +63,7 @@ fn capabilities(driver: &Driver) -> GetCapabilitiesResponse {
         all.extend([
             service(service::Type::NodeService),
             fence(network_fence::Type::GetClientsToFence),
-            Type::ReclaimSpace(capability::ReclaimSpace {
-                r#type: reclaim_space::Type::Online.into(),
-            }),
+            reclaim(reclaim_space::Type::Online),
         ]);
     }
     GetCapabilitiesResponse {

@@ -42,6 +42,8 @@ pub struct Wanted<'a> {
     pub attachment: Option<&'a str>,
     /// The ID of the publication's device, if it has one.
     pub device: Option<&'a str>,
+    /// Whether writes stay on this machine, so that a read-only file system can replay its journal.
+    pub has_overlay: bool,
 }
 
 /// Starts attachments' processes.
@@ -108,6 +110,7 @@ impl Attacher {
             .args(["--api", &self.api.join(",")]);
         command.args(wanted.attachment.map(|id| format!("--attachment={id}")));
         command.args(wanted.device.map(|id| format!("--device={id}")));
+        command.args(wanted.has_overlay.then_some("--overlay"));
         // Signals to the driver's process group are not for it.
         command.process_group(0);
         Launch {
@@ -175,6 +178,9 @@ pub struct Options {
     /// The ID of the publication's device, if it has one
     #[arg(long)]
     device: Option<String>,
+    /// Keep all writes in memory, and leave the volume unchanged
+    #[arg(long)]
+    overlay: bool,
 }
 
 /// Runs until the volume is detached.
@@ -189,8 +195,8 @@ pub fn run(options: Options) -> anyhow::Result<()> {
         Ok(Durability::Acknowledged) => Caching::WriteThrough,
         Ok(Durability::Flush) | Err(_) => Caching::EXCLUSIVE,
     };
-    let (volume, at) = (options.volume.clone(), options.at.clone());
-    let (export, requests) =
+    let (volume, at, has_overlay) = (options.volume.clone(), options.at.clone(), options.overlay);
+    let (export, mut requests) =
         if let Some(id) = options.attachment.as_ref().or(options.device.as_ref()) {
             let own = Place {
                 node: options.node,
@@ -210,6 +216,9 @@ pub fn run(options: Options) -> anyhow::Result<()> {
             let dial = Box::new(move || dial(&options, &cluster));
             (export, Requests::start(link, export, caching, dial)?)
         };
+    if has_overlay {
+        requests.0.add_overlay()?;
+    }
     process::serve(&volume, &at, &lock, export, Partitions::Hidden, requests)
 }
 

@@ -79,10 +79,10 @@ pub fn read(capability: Option<&VolumeCapability>) -> Result<Access, Unfit> {
         Mode::SingleNodeSingleWriter => (false, true, false),
         Mode::SingleNodeReaderOnly => (true, false, false),
         Mode::MultiNodeMultiWriter if is_block => (false, false, true),
-        Mode::MultiNodeReaderOnly if is_block => (true, false, true),
-        Mode::MultiNodeReaderOnly | Mode::MultiNodeSingleWriter | Mode::MultiNodeMultiWriter => {
+        Mode::MultiNodeReaderOnly => (true, false, true),
+        Mode::MultiNodeSingleWriter | Mode::MultiNodeMultiWriter => {
             return Err(Unfit::Unsupported(format!(
-                "access mode {} is not supported here: a file system can be used on one node at a time; use ReadWriteOnce or ReadWriteOncePod, or volumeMode Block with ReadWriteMany or ReadOnlyMany",
+                "access mode {} is not supported here: a file system can be written on one node at a time; use ReadWriteOnce, ReadWriteOncePod or ReadOnlyMany, or volumeMode Block with ReadWriteMany",
                 mode.as_str_name()
             )));
         }

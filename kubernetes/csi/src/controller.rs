@@ -1,14 +1,16 @@
 //! The controller service: volumes of the whole cluster, by the admin API. It keeps nothing: any number of calls may run at once, at
 //! any number of processes; the cluster decides.
 //!
-//! Reading order: [`create`], [`sources`], [`publish`], [`list`], [`expand`], [`modify`], [`validate`], [`capacity`], [`describe`].
+//! Reading order: [`create`], [`handles`], [`needs`], [`sources`], [`publish`], [`list`], [`expand`], [`modify`], [`validate`], [`capacity`], [`describe`].
 
 mod capacity;
 mod create;
 pub mod describe;
 mod expand;
+mod handles;
 mod list;
 mod modify;
+mod needs;
 pub mod publish;
 mod sources;
 mod validate;

@@ -95,6 +95,23 @@ impl Driver {
     pub fn topology_key(&self) -> String {
         format!("topology.{}/domain", self.name)
     }
+
+    /// The segment that every node of the driver has, in every cluster. Ramen restores a volume's node affinity unchanged, in a
+    /// region whose sites may have other names.
+    pub fn any_node_segment(&self) -> (String, String) {
+        (
+            format!("topology.{}/available", self.name),
+            "true".to_owned(),
+        )
+    }
+}
+
+/// A server that listens everywhere is reached here.
+pub fn reachable(address: &str) -> String {
+    match address.parse::<std::net::SocketAddr>() {
+        Ok(socket) if socket.ip().is_unspecified() => format!("127.0.0.1:{}", socket.port()),
+        _ => address.to_owned(),
+    }
 }
 
 /// The identity service.

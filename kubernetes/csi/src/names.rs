@@ -44,6 +44,11 @@ pub fn snapshot_name(suggested: &str) -> Result<String, String> {
     Ok(fitted(suggested, SNAPSHOT_BYTES_MAX))
 }
 
+/// The name of a volume that is created in place of the deleted one with this number.
+pub fn successor_name(name: &str, deleted_id: u64) -> String {
+    mapped(&format!("{name} {deleted_id}"), VOLUME_BYTES_MAX)
+}
+
 /// The name of the protection that replicates only this volume.
 pub fn protection_name(volume: &str) -> String {
     fitted(volume, PROTECTION_BYTES_MAX)
@@ -124,7 +129,8 @@ fn is_plain(byte: u8) -> bool {
     byte.is_ascii_lowercase() || byte.is_ascii_digit()
 }
 
-fn looks_mapped(name: &str) -> bool {
+/// Whether the name ends with a hash, as those that this module makes.
+pub fn looks_mapped(name: &str) -> bool {
     let Some(at) = name.len().checked_sub(HASH_DIGITS) else {
         return false;
     };

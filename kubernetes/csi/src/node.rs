@@ -23,7 +23,7 @@ pub mod watchdog;
 use crate::attachment::Attacher;
 use crate::claims::{Claim, Claims};
 use crate::controller::describe;
-use crate::identity::Driver;
+use crate::identity::{Driver, reachable};
 use crate::names;
 use crate::refusals::{needed, no_such_volume};
 use crate::service::serve;
@@ -111,14 +111,6 @@ impl Machine {
             node_id: node.machine,
             max_volumes_per_node: 0,
         })
-    }
-}
-
-/// A server that listens everywhere is reached here.
-fn reachable(address: &str) -> String {
-    match address.parse::<std::net::SocketAddr>() {
-        Ok(socket) if socket.ip().is_unspecified() => format!("127.0.0.1:{}", socket.port()),
-        _ => address.to_owned(),
     }
 }
 

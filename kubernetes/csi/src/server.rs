@@ -15,6 +15,7 @@ use anyhow::{Context, bail};
 use isthmus_attach::Attachments;
 use isthmus_attach::device::kernel;
 use isthmus_csi_interface::addons::fence::fence_controller_server::FenceControllerServer;
+use isthmus_csi_interface::addons::reclaimspace::reclaim_space_controller_server::ReclaimSpaceControllerServer;
 use isthmus_csi_interface::addons::reclaimspace::reclaim_space_node_server::ReclaimSpaceNodeServer;
 use isthmus_csi_interface::addons::{identity, replication, volumegroup};
 use isthmus_csi_interface::v1::controller_server::ControllerServer;
@@ -178,6 +179,7 @@ async fn serve(options: Options) -> anyhow::Result<()> {
             .add_service(ControllerServer::new(service()))
             .add_service(GroupControllerServer::new(service()))
             .add_service(SnapshotMetadataServer::new(service()))
+            .add_service(ReclaimSpaceControllerServer::new(service()))
             .add_service(replication::controller_server::ControllerServer::new(
                 service(),
             ))

@@ -1,6 +1,11 @@
 //! Sizes of volumes within the range that an orchestrator allows.
+//!
+//! The orchestrator asks for, and is told, a *capacity*: the volume's size without its LUKS header.
 
+use crate::labels;
+use isthmus_attach::luks;
 use isthmus_csi_interface::v1::CapacityRange;
+use std::collections::BTreeMap;
 use tonic::Status;
 
 /// A volume's size where nothing is said.
@@ -9,6 +14,10 @@ const DEFAULT_BYTES: u64 = 1 << 30;
 const USUAL_STEP_BYTES: u64 = 1 << 20;
 /// Sizes are multiples of this in any case.
 const STEP_BYTES: u64 = 4096;
+/// `mkfs.xfs` makes nothing smaller.
+pub const XFS_BYTES_MIN: u64 = 300 << 20;
+/// The smallest capacity that is offered for any other file system.
+pub const EXT4_BYTES_MIN: u64 = 1 << 20;
 /// The largest volume.
 const BYTES_MAX: u64 = 256 << 40;
 
@@ -39,6 +48,38 @@ impl Range {
             ));
         }
         Ok(Range { required, limit })
+    }
+
+    /// The range of the volume's whole size, if it has a header of so many bytes.
+    pub fn with_header(self, header_bytes: u64) -> Range {
+        let add = |bytes: u64| bytes.saturating_add(header_bytes);
+        Range {
+            required: if self.required > 0 {
+                add(self.required)
+            } else {
+                0
+            },
+            limit: self.limit.map(add),
+        }
+    }
+
+    /// The same range without the capacities that are too small for `user`, such as a file system.
+    ///
+    /// # Errors
+    /// OUT_OF_RANGE if none is left.
+    pub fn at_least(self, bytes: u64, user: &str) -> Result<Range, Status> {
+        match self.limit {
+            Some(limit) if limit < bytes => Err(Status::out_of_range(format!(
+                "{user} needs at least {} MiB, and the limit is {limit} bytes; raise the claim's limit",
+                bytes >> 20
+            ))),
+            // The default size is large enough.
+            _ if self.required == 0 => Ok(self),
+            _ => Ok(Range {
+                required: self.required.max(bytes),
+                ..self
+            }),
+        }
     }
 
     /// Whether a volume of that size does.
@@ -85,6 +126,19 @@ impl Range {
                 ))
             })
     }
+}
+
+/// The bytes at the start of a volume with these labels that its user does not get.
+pub fn header_bytes(labels: &BTreeMap<String, String>) -> u64 {
+    match labels.contains_key(labels::ENCRYPTED) {
+        true => luks::HEADER_BYTES,
+        false => 0,
+    }
+}
+
+/// The capacity of a volume of so many bytes, as the interface writes it.
+pub fn capacity(bytes: u64, header_bytes: u64) -> i64 {
+    signed(bytes.saturating_sub(header_bytes))
 }
 
 /// A size as the interface writes it.

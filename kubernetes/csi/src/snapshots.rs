@@ -37,39 +37,80 @@ pub struct Found {
     kind: Kind,
     created_ms: u64,
     is_ready: bool,
-    /// The sizes of its volumes, by name.
-    volumes: BTreeMap<String, u64>,
+    /// Whether DeleteSnapshot takes its members, although it is a group.
+    is_divisible: bool,
+    /// By the names that they had when it was taken, which their handles contain.
+    volumes: BTreeMap<String, Member>,
+}
+
+/// One volume of a snapshot.
+#[derive(Clone, Debug)]
+pub struct Member {
+    /// The volume's name now.
+    pub name: String,
+    /// Its size, with the header.
+    pub bytes: u64,
+    /// See [`sizes::header_bytes`].
+    pub header_bytes: u64,
+    /// Whether the orchestrator has deleted this member. Its data stays until the last one is deleted.
+    is_deleted: bool,
 }
 
 impl Found {
+    /// The member that a handle with this volume name means.
+    pub fn member(&self, volume: &str) -> Option<&Member> {
+        let renamed = || self.volumes.values().find(|it| it.name == volume);
+        self.volumes
+            .get(volume)
+            .or_else(renamed)
+            .filter(|it| !it.is_deleted)
+    }
+
     /// Its volumes, each as a snapshot of the interface.
     fn members(&self) -> impl Iterator<Item = v1::Snapshot> {
-        self.volumes.iter().map(|(volume, bytes)| v1::Snapshot {
-            size_bytes: sizes::signed(*bytes),
-            snapshot_id: MemberId {
-                volume: volume.clone(),
-                of: self.id.clone(),
-            }
-            .to_string(),
-            source_volume_id: volume.clone(),
+        let live = self.volumes.iter().filter(|it| !it.1.is_deleted);
+        live.map(|(volume, member)| self.describe(volume, member))
+    }
+
+    fn describe(&self, volume: &str, member: &Member) -> v1::Snapshot {
+        let id = MemberId {
+            volume: volume.to_owned(),
+            of: self.id.clone(),
+        };
+        v1::Snapshot {
+            size_bytes: sizes::capacity(member.bytes, member.header_bytes),
+            snapshot_id: id.to_string(),
+            source_volume_id: id.volume,
             creation_time: Some(timestamp(self.created_ms)),
             ready_to_use: self.is_ready,
-            group_snapshot_id: match self.kind {
-                Kind::Single => String::new(),
-                Kind::Group => self.id.to_string(),
+            // The snapshotter never deletes a snapshot that names a group.
+            group_snapshot_id: match self.kind == Kind::Group && !self.is_divisible {
+                true => self.id.to_string(),
+                false => String::new(),
             },
-        })
+        }
     }
 
     /// ALREADY_EXISTS unless it has exactly these volumes.
     fn check_volumes(&self, volumes: &BTreeSet<&str>) -> Result<(), Status> {
-        match self.volumes.keys().eq(volumes.iter()) {
-            true => Ok(()),
-            false => Err(Status::already_exists(format!(
-                "snapshot {} already exists, of other volumes",
-                self.id.name
-            ))),
-        }
+        check_volumes(
+            &self.id.name,
+            self.volumes.keys().map(String::as_str),
+            volumes,
+        )
+    }
+}
+
+fn check_volumes<'a>(
+    name: &str,
+    actual: impl Iterator<Item = &'a str>,
+    wanted: &BTreeSet<&'a str>,
+) -> Result<(), Status> {
+    match BTreeSet::from_iter(actual) == *wanted {
+        true => Ok(()),
+        false => Err(Status::already_exists(format!(
+            "snapshot {name} already exists, of other volumes"
+        ))),
     }
 }
 
@@ -118,15 +159,26 @@ fn ensure(
         None => take()?,
     };
     found.check_volumes(&volumes)?;
-    Ok(Found { id, kind, ..found })
+    // A group's members name it in the answer to their creation.
+    let is_divisible = false;
+    Ok(Found {
+        id,
+        kind,
+        is_divisible,
+        ..found
+    })
 }
 
-fn find(driver: &Driver, id: &SnapshotId) -> Result<Option<Found>, Status> {
+/// The snapshot or backup with this ID.
+pub fn find(driver: &Driver, id: &SnapshotId) -> Result<Option<Found>, Status> {
     match &id.repository {
         Some(repository) => backups::look(&driver.cluster, &id.name, repository),
-        None => Ok(local::find(&driver.cluster, &id.name)?
-            .as_ref()
-            .map(local::found)),
+        None => {
+            let snapshot = local::find(&driver.cluster, &id.name)?;
+            Ok(snapshot
+                .map(|it| local::found(&driver.cluster, &it))
+                .transpose()?)
+        }
     }
 }
 
@@ -136,4 +188,9 @@ fn delete(driver: &Driver, id: &SnapshotId) -> Result<(), Status> {
         Some(repository) => backups::delete(&driver.cluster, &id.name, repository),
         None => local::delete(&driver.cluster, &id.name),
     }
+}
+
+fn delete_member(driver: &Driver, id: &MemberId) -> Result<(), Status> {
+    let _claim = driver.claims.claim("snapshot", &id.of.name)?;
+    local::delete_member(&driver.cluster, &id.of.name, &id.volume)
 }

@@ -144,11 +144,16 @@ fn api_that_refuses_volumes(reason: &'static str) -> String {
             let mut stream = stream.unwrap();
             let mut head = [0; 4096];
             let read = stream.read(&mut head).unwrap();
-            let status = match head[..read].starts_with(b"POST") {
-                true => 409,
-                false => 404,
+            let refusal = format!("{{\"error\":\"no\",\"reason\":\"{reason}\",\"next\":\"\"}}");
+            let (status, text) = match &head[..read] {
+                it if it.starts_with(b"GET /v1/labels") => (200, r#"{"values":{}}"#),
+                it if it.starts_with(b"GET /v1/deletedvolumes") => (
+                    200,
+                    r#"{"items":[],"observed":{"at_ms":0,"confirmed":true}}"#,
+                ),
+                it if it.starts_with(b"POST") => (409, &*refusal),
+                _ => (404, &*refusal),
             };
-            let text = format!("{{\"error\":\"no\",\"reason\":\"{reason}\",\"next\":\"\"}}");
             let length = text.len();
             // Who has asked may have gone.
             let _ = write!(

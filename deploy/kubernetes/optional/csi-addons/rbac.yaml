@@ -47,10 +47,10 @@ rules:
     resources: [daemonsets/finalizers]
     resourceNames: [isthmus-csi-node]
     verbs: [update]
-  # It reads the empty Secret that the classes name.
+  # It reads the empty Secret that the classes name. Before it reclaims space, it reads the key of an encrypted volume.
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [isthmus-csi-addons]
+    resourceNames: [isthmus-csi-addons, isthmus-volume-key]
     verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

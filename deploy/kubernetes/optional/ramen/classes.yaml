@@ -10,6 +10,8 @@ spec:
     schedulingInterval: 5m   # must be spelled as in the DRPolicy
     # peer: NAME             # needed if the Isthmus cluster has several peers
     # keepRemote: "24"       # points that the peer keeps
+    # For volumes of version 0.3, if your Ramen knows this parameter: see docs/kubernetes/ramen.md.
+    # ramendr.openshift.io/accessibleTopology: '[{"topology.csi.isthmus.dev/available": "true"}]'
     replication.storage.openshift.io/replication-secret-name: isthmus-csi-addons
     replication.storage.openshift.io/replication-secret-namespace: isthmus-system
 ---

@@ -148,18 +148,19 @@ fn list(driver: &Driver, _: &ListClusterFenceRequest) -> Result<ListClusterFence
     })
 }
 
-/// This machine's node. Ramen collects the answers of all machines, and checks its CIDRs against them.
+/// The nodes that a fence of this machine must cover: its own first, and then the rest of its site. Ramen compares their addresses with a
+/// DRCluster's CIDRs as strings, and its versions differ in which of the two lists may have more.
 fn clients(driver: &Driver, _: &GetFenceClientsRequest) -> Result<GetFenceClientsResponse, Status> {
-    let node = driver.own_node()?;
-    let addresses = sites::addresses(&node)
-        .into_iter()
-        .map(sites::cidr)
-        .collect();
+    let (own, nodes) = (driver.own_node()?, driver.cluster.nodes()?);
+    let mut members = sites::members(&nodes);
+    members.retain(|it| it.domain == own.domain);
+    members.sort_by_key(|it| it.name != own.name);
+    let clients = members.into_iter().map(|it| ClientDetails {
+        id: it.name.to_owned(),
+        addresses: it.addresses.into_iter().map(sites::cidr).collect(),
+    });
     Ok(GetFenceClientsResponse {
-        clients: vec![ClientDetails {
-            id: node.name,
-            addresses,
-        }],
+        clients: clients.collect(),
     })
 }
 

@@ -1,6 +1,6 @@
 //! The volume group service. A group is the volumes that have its ID in the label [`labels::GROUP`]; its protection selects them by that.
 
-use crate::cluster::optional;
+use crate::cluster::{Cluster, Trouble, optional};
 use crate::controller::describe;
 use crate::identity::Driver;
 use crate::paging::Page;
@@ -124,6 +124,9 @@ fn list(
 
 fn set_members(driver: &Driver, id: &str, wanted: &[String]) -> Result<VolumeGroup, Status> {
     let (cluster, wanted) = (&driver.cluster, BTreeSet::from_iter(wanted));
+    if let Some(name) = wanted.iter().find(|it| !names::is_volume_name(it)) {
+        return Err(no_such_volume(name));
+    }
     if wanted.len() > VOLUMES_MAX {
         return Err(Status::resource_exhausted(format!(
             "a volume group has at most {VOLUMES_MAX} volumes"
@@ -133,18 +136,30 @@ fn set_members(driver: &Driver, id: &str, wanted: &[String]) -> Result<VolumeGro
     let _claim = driver.claims.claim(super::replication::CLAIM, id)?;
     let all = volumes(driver)?;
     let protection = optional(cluster.call(&endpoints::get_protection(id)))?;
+    let former = protection.as_ref().map_or(&[][..], |it| &it.former_volumes);
+    // Ramen restores a claim that had no point yet, too. It must hold up neither the failover nor the claims that are added later.
+    let is_missing = |name: &String| {
+        protection.is_some() && (former.contains(name) || all.iter().all(|it| it.name != *name))
+    };
+    let (missing, wanted): (BTreeSet<_>, BTreeSet<_>) =
+        wanted.into_iter().partition(|it| is_missing(it));
     // The source decides on the members. Ramen empties the group at the old primary while it cleans up there.
     if protection.as_ref().is_some_and(|it| !it.serves) {
-        // A volume that is unknown here has had no point yet, and must not hold up the failover of the others.
-        let is_added =
-            |it: &&Volume| wanted.contains(&it.name) && it.protection.as_deref() != Some(id);
-        return match all.iter().find(is_added) {
-            Some(volume) => Err(Status::failed_precondition(format!(
+        let is_added = |it: &&Volume| {
+            wanted.contains(&it.name)
+                && ![it.protection.as_deref(), group_of(it)].contains(&Some(id))
+        };
+        if let Some(volume) = all.iter().find(is_added) {
+            return Err(Status::failed_precondition(format!(
                 "volume {} is not replicated, and can join the group only at its primary",
                 volume.name
-            ))),
-            None => Ok(described(driver, &all, id)),
-        };
+            )));
+        }
+        if !wanted.is_empty() {
+            note_missing(cluster, &all, (id, &wanted), missing.first().copied())?;
+            note_leaving(cluster, &all, id, |it| !wanted.contains(&it.name))?;
+        }
+        return Ok(described(driver, &all, id));
     }
     let mut changes = Vec::from_iter(
         members(&all, id)
@@ -161,6 +176,9 @@ fn set_members(driver: &Driver, id: &str, wanted: &[String]) -> Result<VolumeGro
             .flatten()
             .find(|it| *it != id)
         {
+            // The caller goes on asking for the group's health, which must not be good without this volume.
+            let present = members(&all, id).map(|it| &it.name).collect();
+            note_missing(cluster, &all, (id, &present), Some(name))?;
             return Err(Status::failed_precondition(format!(
                 "volume {name} belongs to {other}, and can be in only one group or protection"
             )));
@@ -169,29 +187,102 @@ fn set_members(driver: &Driver, id: &str, wanted: &[String]) -> Result<VolumeGro
             changes.push((name, Some(id)));
         }
     }
+    note_missing(cluster, &all, (id, &wanted), missing.first().copied())?;
+    note_leaving(cluster, &all, id, |_| false)?;
     for (volume, group) in &changes {
         cluster.label(volume, [(labels::GROUP, *group)])?;
     }
     if protection.is_some_and(|it| BTreeSet::from_iter(&it.volumes) != wanted) {
-        // A selector that came from the peer admits older volumes only once this end has chosen it, too.
-        let plan = ProtectionPlan {
-            selector: Some(selector(id)),
-            ..ProtectionPlan::default()
-        };
-        cluster.call(&endpoints::change_protection(
-            id,
-            &ChangeProtection {
-                plan,
-                reason: String::new(),
-            },
-        ))?;
-        // The next point takes up the new volumes.
-        cluster.call(&endpoints::sync_protection(
-            id,
-            &ProtectionRequest::default(),
-        ))?;
+        select_again(cluster, id)?;
     }
     Ok(described(driver, &volumes(driver)?, id))
+}
+
+fn select_again(cluster: &Cluster, id: &str) -> Result<(), Trouble> {
+    // A selector that came from the peer admits older volumes only once this end has chosen it, too.
+    let plan = ProtectionPlan {
+        selector: Some(selector(id)),
+        ..ProtectionPlan::default()
+    };
+    cluster.call(&endpoints::change_protection(
+        id,
+        &ChangeProtection {
+            plan,
+            reason: String::new(),
+        },
+    ))?;
+    // The next point takes up the new volumes.
+    cluster.call(&endpoints::sync_protection(
+        id,
+        &ProtectionRequest::default(),
+    ))?;
+    Ok(())
+}
+
+fn note_leaving(
+    cluster: &Cluster,
+    all: &[Volume],
+    id: &str,
+    is_leaving: impl Fn(&Volume) -> bool,
+) -> Result<(), Trouble> {
+    for volume in members(all, id) {
+        let value = is_leaving(volume).then_some(id);
+        if volume.labels.get(labels::LEAVING).map(String::as_str) != value {
+            cluster.label(&volume.name, [(labels::LEAVING, value)])?;
+        }
+    }
+    Ok(())
+}
+
+/// After a promotion: takes out the volumes that the group does not list here. They had left it at the old primary after the last point,
+/// and as members they would be overwritten there.
+pub fn drop_leaving(driver: &Driver, id: &str) -> Result<(), Status> {
+    let (cluster, all) = (&driver.cluster, volumes(driver)?);
+    let is_leaving = |it: &&Volume| it.labels.get(labels::LEAVING).is_some_and(|it| it == id);
+    for volume in all.iter().filter(is_leaving) {
+        cluster.label(&volume.name, [(labels::GROUP, None)])?;
+        select_again(cluster, id)?;
+        cluster.label(&volume.name, [(labels::LEAVING, None)])?;
+    }
+    Ok(())
+}
+
+/// Records on the first wanted volume that this one is missing, and removes older records.
+fn note_missing(
+    cluster: &Cluster,
+    all: &[Volume],
+    (id, wanted): (&str, &BTreeSet<&String>),
+    missing: Option<&String>,
+) -> Result<(), Trouble> {
+    for volume in (all.iter()).filter(|it| wanted.contains(&it.name) || group_of(it) == Some(id)) {
+        let value = missing.filter(|_| wanted.first() == Some(&&volume.name));
+        if volume.labels.get(labels::MISSING) != value {
+            cluster.label(&volume.name, [(labels::MISSING, value.map(String::as_str))])?;
+        }
+    }
+    Ok(())
+}
+
+/// At the primary: why the peer's newest point lacks a volume that the group is to have.
+pub fn unreplicated(driver: &Driver, id: &str) -> Result<Option<String>, Status> {
+    let all = volumes(driver)?;
+    let served = || members(&all, id).filter(|it| it.standby.is_none());
+    let mut missing = served().filter_map(|it| it.labels.get(labels::MISSING));
+    if let Some(name) = missing.find(|name| served().all(|it| it.name != **name)) {
+        let other = all.iter().find(|it| it.name == *name);
+        let other = other.and_then(|it| group_of(it).or(it.protection.as_deref()));
+        if let Some(other) = other.filter(|it| *it != id) {
+            return Ok(Some(format!(
+                "volume {name} belongs to {other}, so the group's last change was refused; take its claim out of one of them"
+            )));
+        }
+        return Ok(Some(format!(
+            "volume {name} is not replicated: it had no point before a failover, so only the old primary has its data. Clone it there if you need it, and delete its claim"
+        )));
+    }
+    let waiting =
+        served().find(|it| it.far_point.is_none() || it.protection.as_deref() != Some(id));
+    Ok(waiting.map(|it| format!("volume {} has not reached the peer yet", it.name)))
 }
 
 fn group_id(text: &str) -> Result<&str, Status> {

@@ -73,6 +73,14 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// The name of the protection that the driver creates for it.
+    fn protection_name(self) -> String {
+        match self {
+            Subject::Volume(id) => names::protection_name(id),
+            Subject::Group(id) => id.to_owned(),
+        }
+    }
+
     fn not_found(self) -> Status {
         Status::not_found(format!(
             "there is no volume or volume group {:?}",
@@ -223,18 +231,12 @@ fn create(
         }
     };
     plan.every_seconds.get_or_insert(USUAL_INTERVAL_SECONDS);
-    let name = match subject {
-        Subject::Volume(id) => {
-            plan.volumes = vec![id.to_owned()];
-            names::protection_name(id)
-        }
-        Subject::Group(id) => {
-            plan.selector = Some(groups::selector(id));
-            id.to_owned()
-        }
-    };
+    match subject {
+        Subject::Volume(id) => plan.volumes = vec![id.to_owned()],
+        Subject::Group(id) => plan.selector = Some(groups::selector(id)),
+    }
     let wanted = CreateProtection {
-        name,
+        name: subject.protection_name(),
         peer: peer.to_owned(),
         plan,
         reason: "VolumeReplication".to_owned(),
@@ -249,6 +251,7 @@ fn create(
 }
 
 /// Ramen also disables at the old primary, while it cleans up after a move. So only the source ends a protection that both ends still have.
+/// No call reaches the peer's driver, so the source has the copies deleted too.
 fn disable(
     driver: &Driver,
     request: &DisableVolumeReplicationRequest,
@@ -259,10 +262,24 @@ fn disable(
     if let Some(protection) =
         protection.filter(|it| subject.is_all_of(it) && (it.serves || it.peer_role.is_none()))
     {
-        optional(driver.cluster.call(&endpoints::delete_protection(
-            &protection.name,
-            &DeleteProtectionQuery::default(),
-        )))?;
+        let delete = |delete_copies| {
+            let query = DeleteProtectionQuery {
+                delete_copies,
+                reason: "VolumeReplication".to_owned(),
+                ..DeleteProtectionQuery::default()
+            };
+            optional(
+                driver
+                    .cluster
+                    .call(&endpoints::delete_protection(&protection.name, &query)),
+            )
+        };
+        // An administrator's protection keeps its copies, and so does a cluster below level 4.
+        let is_own = protection.name == subject.protection_name();
+        match delete(is_own && protection.serves) {
+            Err(Trouble::Invalid(_) | Trouble::Conflict { .. }) => delete(false)?,
+            deleted => deleted?,
+        };
     }
     Ok(DisableVolumeReplicationResponse {})
 }
@@ -278,6 +295,9 @@ fn promote(
         &subject.replicated(&driver.cluster)?,
         request.force,
     )?;
+    if let Subject::Group(id) = subject {
+        groups::drop_leaving(driver, id)?;
+    }
     Ok(PromoteVolumeResponse {})
 }
 
@@ -318,7 +338,13 @@ fn info(
             roles::told(&protection)
         )));
     }
-    let (health, status_message) = match (protection.problems.first(), protection.far_point) {
+    let unreplicated = match subject {
+        Subject::Group(id) if protection.far_point.is_some() => groups::unreplicated(driver, id)?,
+        Subject::Group(_) | Subject::Volume(_) => None,
+    };
+    // The group is only as fresh as its least protected volume.
+    let far_point = protection.far_point.filter(|_| unreplicated.is_none());
+    let (health, status_message) = match (protection.problems.first(), far_point) {
         (Some(problem), _) => (
             if problem.critical {
                 Health::Error
@@ -329,7 +355,7 @@ fn info(
         ),
         (None, None) => (
             Health::Degraded,
-            "no point has reached the peer yet".to_owned(),
+            unreplicated.unwrap_or_else(|| "no point has reached the peer yet".to_owned()),
         ),
         (None, Some(point)) => (
             Health::Healthy,
@@ -339,7 +365,7 @@ fn info(
     let last = protection.last_transfer;
     Ok(GetVolumeReplicationInfoResponse {
         // The time of the cut, not of its arrival: Ramen computes the RPO from this.
-        last_sync_time: protection.far_point.map(|it| timestamp(it.at_ms)),
+        last_sync_time: far_point.map(|it| timestamp(it.at_ms)),
         last_sync_duration: last.and_then(|it| Duration::from_millis(it.took_ms).try_into().ok()),
         last_sync_bytes: last.map_or(0, |it| sizes::signed(it.bytes)),
         status: health.into(),

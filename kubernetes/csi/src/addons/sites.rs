@@ -35,8 +35,7 @@ pub fn members(nodes: &[Node]) -> Vec<Member<'_>> {
         .collect()
 }
 
-/// A node's addresses.
-pub fn addresses(node: &Node) -> Vec<IpAddr> {
+fn addresses(node: &Node) -> Vec<IpAddr> {
     node.peer_address
         .to_socket_addrs()
         .into_iter()

@@ -5,13 +5,13 @@ use crate::identity::Driver;
 use crate::parameters::Parameters;
 use crate::refusals::status;
 use crate::sizes;
-use isthmus_api::{Node, NodeRole};
+use isthmus_api::{DomainState, Node, NodeRole};
 use isthmus_csi_interface::v1::{GetCapacityRequest, GetCapacityResponse};
 use std::collections::BTreeMap;
 use tonic::Status;
 
 /// GetCapacity: a volume has replicas in each data domain, so the domain with the least space for them counts. Volumes are thin: this is
-/// what is free now, not what was promised.
+/// what is free now, not what was promised. An inactive domain gets its replicas when it returns, so its silence does not count.
 pub fn capacity(
     driver: &Driver,
     request: &GetCapacityRequest,
@@ -22,19 +22,27 @@ pub fn capacity(
     let parameters = Parameters::read(&request.parameters, &Default::default())
         .map_err(Status::invalid_argument)?;
     let replicas = usize::from(parameters.replicas_per_domain.unwrap_or(1));
-    let nodes = free_by_domain(&driver.cluster.nodes().map_err(status)?, &parameters);
+    let nodes = driver.cluster.nodes().map_err(status)?;
+    let is_active = |domain: &String| {
+        (nodes.iter()).any(|it| it.domain == *domain && it.domain_state == DomainState::Active)
+    };
+    let domains = free_by_domain(&nodes, &parameters);
     let topology = request.accessible_topology.as_ref();
     let domain = topology.and_then(|topology| topology.segments.get(&driver.topology_key()));
-    if domain.is_some_and(|domain| !nodes.contains_key(domain)) {
+    if domain.is_some_and(|domain| !domains.contains_key(domain) || !is_active(domain)) {
         return Ok(GetCapacityResponse::default());
     }
     let mut least = None;
-    for (domain, free) in &nodes {
-        let free = room(free, replicas).ok_or_else(|| {
-            Status::unavailable(format!(
-                "too few nodes of domain {domain} report their free space; see domain-ctl get nodes"
-            ))
-        })?;
+    for (domain, free) in &domains {
+        let free = match room(free, replicas) {
+            Some(free) => free,
+            None if !is_active(domain) => continue,
+            None => {
+                return Err(Status::unavailable(format!(
+                    "too few nodes of domain {domain} report their free space; see domain-ctl get nodes"
+                )));
+            }
+        };
         least = Some(least.map_or(free, |least: u64| least.min(free)));
     }
     Ok(GetCapacityResponse {

@@ -1,14 +1,16 @@
 //! Makes and deletes volumes.
 
 use super::describe;
+use super::handles::{self, Handle};
+use super::needs::{Content, Needs};
 use super::sources::{self, Source};
 use crate::capabilities;
 use crate::cluster::{Trouble, optional};
 use crate::identity::Driver;
-use crate::names;
 use crate::parameters::{ENCRYPTED, FS_TYPE, Parameters};
 use crate::refusals::{needed, status};
-use crate::sizes::Range;
+use crate::sizes::{self, Range};
+use crate::{labels, names};
 use isthmus_api::{CreateVolume, IoLimits, Volume, endpoints};
 use isthmus_csi_interface::v1::{
     CreateVolumeRequest, CreateVolumeResponse, DeleteVolumeRequest, DeleteVolumeResponse,
@@ -21,11 +23,13 @@ pub fn create(
     driver: &Driver,
     request: &CreateVolumeRequest,
 ) -> Result<CreateVolumeResponse, Status> {
-    let name = names::volume_name(&request.name).map_err(Status::invalid_argument)?;
-    capabilities::read_all(&request.volume_capabilities)?;
+    let wanted = names::volume_name(&request.name).map_err(Status::invalid_argument)?;
+    let accesses = capabilities::read_all(&request.volume_capabilities)?;
     let mut parameters = Parameters::read(&request.parameters, &request.mutable_parameters)
         .map_err(Status::invalid_argument)?;
-    let range = Range::read(request.capacity_range.as_ref())?;
+    let needs = Needs::new(&accesses, &parameters);
+    let capacity = Range::read(request.capacity_range.as_ref())?;
+    let range = needs.sizes(capacity)?;
     let source = request
         .volume_content_source
         .as_ref()
@@ -34,19 +38,45 @@ pub fn create(
     if let Some(wanted) = &request.accessibility_requirements {
         check_topology(driver, wanted)?;
     }
-    let volume = match &source {
-        Some(source) => sources::ensure(driver, &name, source, &parameters, range)?,
-        None => match driver.cluster.volume(&name) {
-            Ok(volume) if sources::has_source(&volume) => return Err(sources::other_source(&name)),
-            Ok(volume) => volume,
-            Err(Trouble::Unknown(_)) => make(driver, &name, &parameters, range)?,
-            Err(trouble) => return Err(status(trouble)),
-        },
+    if source.is_none() {
+        needs.check(Content::Blank, "a volume without a source")?;
+    }
+    let Handle {
+        name,
+        successor,
+        existing,
+    } = handles::choose(&driver.cluster, wanted)?;
+    // Version 0.3 has left no room for the header, or for XFS.
+    let lacks_room = |it: &Volume| {
+        capacity.holds(it.bytes)
+            && !range.is_reached_by(it.bytes)
+            && sizes::header_bytes(&it.labels) == 0
+    };
+    let mut volume = match (&source, existing) {
+        (Some(source), _) => sources::ensure(driver, &name, source, (&parameters, &needs), range)?,
+        (None, Some(volume)) if sources::has_source(&volume) => {
+            return Err(sources::other_source(&name));
+        }
+        (None, Some(volume)) if lacks_room(&volume) => {
+            driver.cluster.expand(&name, range.choose()?)?
+        }
+        (None, Some(volume)) => volume,
+        (None, None) => make(driver, &name, &parameters, range)?,
     };
     // A volume with a source has its block size, unless the class names one.
     let usual_block_bytes = source.map_or(4096, |_| volume.block_bytes);
     parameters.block_bytes.get_or_insert(usual_block_bytes);
     check_same(&volume, &parameters, range)?;
+    let encrypted = parameters.is_encrypted.then_some("true");
+    for (key, value) in [
+        (labels::SUCCESSOR, successor.as_deref()),
+        (labels::ENCRYPTED, encrypted),
+    ] {
+        if let Some(value) = value.filter(|_| !volume.labels.contains_key(key)) {
+            driver.cluster.label(&name, [(key, Some(value))])?;
+            volume.labels.insert(key.to_owned(), value.to_owned());
+        }
+    }
     if parameters.limits.applied_to(IoLimits::default()) != IoLimits::default()
         && volume.limits.is_none()
     {
@@ -109,6 +139,9 @@ fn check_same(volume: &Volume, parameters: &Parameters, range: Range) -> Result<
             volume.name
         )))
     };
+    if !parameters.is_encrypted && volume.labels.contains_key(labels::ENCRYPTED) {
+        return other("encryption");
+    }
     if !range.holds(volume.bytes) {
         return other("size");
     }
@@ -158,13 +191,14 @@ fn check_topology(driver: &Driver, wanted: &TopologyRequirement) -> Result<(), S
         return Ok(());
     }
     let domains = driver.cluster.data_domains().map_err(status)?;
-    let key = driver.topology_key();
-    let reachable = wanted.requisite.iter().any(|topology| {
-        topology
-            .segments
-            .get(&key)
-            .is_some_and(|domain| domains.contains(domain))
-    });
+    let (key, (any_key, any_value)) = (driver.topology_key(), driver.any_node_segment());
+    let reachable = wanted
+        .requisite
+        .iter()
+        .any(|it| match it.segments.get(&key) {
+            Some(domain) => domains.contains(domain),
+            None => it.segments.get(&any_key) == Some(&any_value),
+        });
     if reachable {
         return Ok(());
     }
@@ -184,8 +218,8 @@ pub fn delete(
         return Ok(DeleteVolumeResponse {});
     }
     match driver.cluster.volume(id) {
-        // Ramen deletes the PersistentVolume at the old primary. Its data is now the peer's far copy, and must stay.
-        Ok(volume) if is_far_copy(driver, &volume)? => return Ok(DeleteVolumeResponse {}),
+        // Ramen deletes the PersistentVolume at the old primary. Its data must stay.
+        Ok(volume) if is_at_secondary(driver, &volume)? => return Ok(DeleteVolumeResponse {}),
         Ok(volume) => {
             let nodes = describe::published_nodes(&volume);
             if !nodes.is_empty() {
@@ -205,10 +239,12 @@ pub fn delete(
     }
 }
 
-fn is_far_copy(driver: &Driver, volume: &Volume) -> Result<bool, Trouble> {
-    let Some(name) = &volume.protection else {
+/// Whether the volume is the peer's far copy now, or joined its group too late to reach the peer, and has no other copy (I22).
+fn is_at_secondary(driver: &Driver, volume: &Volume) -> Result<bool, Trouble> {
+    let group = volume.labels.get(labels::GROUP);
+    let Some(name) = volume.protection.as_ref().or(group) else {
         return Ok(false);
     };
     let protection = optional(driver.cluster.call(&endpoints::get_protection(name)))?;
-    Ok(protection.is_some_and(|it| !it.serves && it.volumes.contains(&volume.name)))
+    Ok(protection.is_some_and(|it| !it.serves))
 }

@@ -21,16 +21,22 @@ pub fn find(driver: &Driver, id: &str) -> Result<Volume, Status> {
     driver.cluster.volume(id).map_err(status)
 }
 
-/// The volume as the interface shows it: reachable from each domain that has a replica.
+/// The volume as the interface shows it: reachable from any node of the driver. It also names its domains, for nodes of version 0.3.
 pub fn volume(driver: &Driver, volume: &Volume) -> v1::Volume {
     let domains: BTreeSet<&str> = volume
         .replicas
         .iter()
         .map(|replica| replica.domain.as_str())
         .collect();
-    let accessible_topology = domains.into_iter().map(|domain| topology(driver, domain));
+    let segments = domains
+        .into_iter()
+        .map(|domain| (driver.topology_key(), domain.to_owned()))
+        .chain([driver.any_node_segment()]);
+    let accessible_topology = segments.map(|it| v1::Topology {
+        segments: HashMap::from([it]),
+    });
     v1::Volume {
-        capacity_bytes: sizes::signed(volume.bytes),
+        capacity_bytes: sizes::capacity(volume.bytes, sizes::header_bytes(&volume.labels)),
         volume_id: volume.name.clone(),
         volume_context: HashMap::new(),
         content_source: None,
@@ -38,10 +44,13 @@ pub fn volume(driver: &Driver, volume: &Volume) -> v1::Volume {
     }
 }
 
-/// A domain as a segment of topology.
+/// The topology of a node in this domain.
 pub fn topology(driver: &Driver, domain: &str) -> v1::Topology {
     v1::Topology {
-        segments: HashMap::from([(driver.topology_key(), domain.to_owned())]),
+        segments: HashMap::from([
+            (driver.topology_key(), domain.to_owned()),
+            driver.any_node_segment(),
+        ]),
     }
 }
 

@@ -22,6 +22,8 @@ pub fn expand(
         capabilities::read(request.volume_capability.as_ref())?;
     }
     let volume = describe::find(driver, &request.volume_id)?;
+    let header_bytes = sizes::header_bytes(&volume.labels);
+    let range = range.with_header(header_bytes);
     let bytes = if range.is_reached_by(volume.bytes) {
         if !range.holds(volume.bytes) {
             return Err(Status::out_of_range(format!(
@@ -36,7 +38,7 @@ pub fn expand(
         larger.map_err(status)?.bytes
     };
     Ok(ControllerExpandVolumeResponse {
-        capacity_bytes: sizes::signed(bytes),
+        capacity_bytes: sizes::capacity(bytes, header_bytes),
         node_expansion_required: true,
     })
 }

@@ -5,8 +5,9 @@ use super::describe;
 use crate::capabilities::{self, Access};
 use crate::cluster::{Trouble, optional};
 use crate::identity::Driver;
-use crate::names;
+use crate::parameters::ENCRYPTED;
 use crate::refusals::{needed, no_such_volume, status};
+use crate::{labels, names};
 use isthmus_api::{Node, ReplicaState, Volume};
 use isthmus_csi_interface::v1::{
     ControllerPublishVolumeRequest, ControllerPublishVolumeResponse,
@@ -16,6 +17,7 @@ use std::collections::HashMap;
 use std::thread;
 use std::time::{Duration, Instant};
 use tonic::Status;
+use tracing::warn;
 
 /// How long a client that has just gone may still be seen.
 const CLIENT_GONE_WITHIN: Duration = Duration::from_secs(2);
@@ -38,9 +40,12 @@ pub fn publish(
     let read_only = access.read_only;
     let node = &serving_node(driver, id, node)?;
     match driver.cluster.publish(id, node, &access, driver.owner()?) {
-        Ok(_) => Ok(ControllerPublishVolumeResponse {
-            publish_context: HashMap::from([(READ_ONLY.to_owned(), read_only.to_string())]),
-        }),
+        Ok(volume) => {
+            note_encryption(driver, &volume, &request.volume_context);
+            Ok(ControllerPublishVolumeResponse {
+                publish_context: HashMap::from([(READ_ONLY.to_owned(), read_only.to_string())]),
+            })
+        }
         Err(trouble @ Trouble::Conflict { .. }) => {
             let text = trouble.to_string();
             if is_there_otherwise(driver, id, node, &access) {
@@ -49,6 +54,18 @@ pub fn publish(
             Err(Status::failed_precondition(text))
         }
         Err(trouble) => Err(status(trouble)),
+    }
+}
+
+/// Labels an encrypted volume that version 0.3 or the operator has created. The volume works without the label too.
+fn note_encryption(driver: &Driver, volume: &Volume, context: &HashMap<String, String>) {
+    if context.get(ENCRYPTED).is_some_and(|it| it == "true")
+        && !volume.labels.contains_key(labels::ENCRYPTED)
+        && let Err(trouble) = driver
+            .cluster
+            .label(&volume.name, [(labels::ENCRYPTED, Some("true"))])
+    {
+        warn!(volume = volume.name, %trouble, "could not label the volume as encrypted");
     }
 }
 

@@ -3,14 +3,15 @@
 //! That takes several steps, and any controller may have to finish them. The label [`labels::SOURCE`] is set last. Until then, the clone's
 //! origin or the restore's job tells whether a volume of that name is the requested one.
 
+use super::needs::{Content, Needs};
 use super::{create, describe};
 use crate::cluster::{Trouble, optional};
-use crate::identity::Driver;
+use crate::identity::{Driver, reachable};
 use crate::parameters::Parameters;
 use crate::refusals::needed;
-use crate::sizes::Range;
+use crate::sizes::{self, Range};
 use crate::snapshots::id::{MemberId, SnapshotId};
-use crate::snapshots::{backups, local};
+use crate::snapshots::{self, backups, local};
 use crate::{labels, names, waiting};
 use isthmus_api::{
     BackupChoice, ChangePolicy, CloneVolume, DeleteVolumeQuery, Durability, NewVolume,
@@ -21,6 +22,7 @@ use isthmus_csi_interface::v1::volume_content_source::Type;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use tonic::Status;
+use tracing::warn;
 
 /// The source of a new volume's content.
 pub enum Source {
@@ -75,7 +77,7 @@ pub fn ensure(
     driver: &Driver,
     name: &str,
     source: &Source,
-    parameters: &Parameters,
+    (parameters, needs): (&Parameters, &Needs),
     range: Range,
 ) -> Result<Volume, Status> {
     let _claim = driver.claims.claim("volume", name)?;
@@ -84,6 +86,7 @@ pub fn ensure(
         name,
         source,
         parameters,
+        needs,
         range,
     };
     let volume = match wanted.volume()? {
@@ -101,6 +104,7 @@ struct Wanted<'a> {
     name: &'a str,
     source: &'a Source,
     parameters: &'a Parameters,
+    needs: &'a Needs,
     range: Range,
 }
 
@@ -141,10 +145,17 @@ impl Wanted<'_> {
         }
     }
 
+    /// The size of the new volume, for a source of this size and with this header.
+    fn size_for(&self, bytes: u64, header_bytes: u64) -> Result<u64, Status> {
+        self.needs
+            .check_header(header_bytes, &self.source.to_string())?;
+        self.range.choose_for(bytes)
+    }
+
     fn clone_volume(&self, origin: &str) -> Result<(), Status> {
         let (cluster, snapshot) = (&self.driver.cluster, self.interim_snapshot());
-        self.range
-            .choose_for(describe::find(self.driver, origin)?.bytes)?;
+        let volume = describe::find(self.driver, origin)?;
+        self.size_for(volume.bytes, sizes::header_bytes(&volume.labels))?;
         local::take(cluster, &snapshot, &BTreeSet::from([origin]))?;
         let cloned = self.clone_snapshot(origin, &snapshot);
         if cloned.is_err() {
@@ -154,14 +165,18 @@ impl Wanted<'_> {
     }
 
     fn clone_snapshot(&self, origin: &str, snapshot: &str) -> Result<(), Status> {
-        let found = local::find(&self.driver.cluster, snapshot)?;
-        let member = found.and_then(|it| it.volumes.into_iter().find(|it| it.name == origin));
+        let id = SnapshotId {
+            name: snapshot.to_owned(),
+            repository: None,
+        };
+        let found = snapshots::find(self.driver, &id)?;
+        let member = found.as_ref().and_then(|it| it.member(origin));
         let member = member.ok_or_else(|| self.no_source())?;
         let clone = NewVolume::Clone(CloneVolume {
             name: self.name.to_owned(),
             from_snapshot: snapshot.to_owned(),
-            from_volume: Some(member.name),
-            bytes: Some(self.range.choose_for(member.bytes)?),
+            from_volume: Some(member.name.clone()),
+            bytes: Some(self.size_for(member.bytes, member.header_bytes)?),
             on_peer_loss: Some(self.parameters.on_peer_loss.unwrap_or_default()),
             durability: Some(self.parameters.durability.unwrap_or_default()),
             preferred_domain: self.parameters.preferred_domain.clone().flatten(),
@@ -179,7 +194,7 @@ impl Wanted<'_> {
             .pop()
             .ok_or_else(|| self.no_source())?;
         let saved = backup.volume(origin).ok_or_else(|| self.no_source())?;
-        self.range.choose_for(saved.bytes)?;
+        self.size_for(saved.bytes, sizes::header_bytes(&saved.labels))?;
         let policy = |key| saved.policy.get(key).map(String::as_str);
         let replicas = policy("replicas_per_domain").and_then(|it| it.parse().ok());
         self.check_fixed(
@@ -213,6 +228,11 @@ impl Wanted<'_> {
             Source::Snapshot(id) => (&id.volume, id.of.name.clone()),
             Source::Volume(origin) => (origin, self.interim_snapshot()),
         };
+        // The origin may have been renamed.
+        let taken = local::find(cluster, &snapshot)?;
+        let mut members = taken.iter().flat_map(|it| &it.volumes);
+        let renamed = members.find(|it| it.original_name.as_ref() == Some(origin));
+        let origin = renamed.map_or(origin, |it| &it.name);
         // Once its snapshot is deleted, a clone tells only which volume it comes from.
         let is_clone = volume.origin.as_ref().is_some_and(|it| {
             it.volume == *origin && it.snapshot.as_ref().is_none_or(|it| *it == snapshot)
@@ -262,12 +282,13 @@ impl Wanted<'_> {
     fn conform(&self, volume: Volume) -> Result<Volume, Status> {
         let cluster = &self.driver.cluster;
         let is_flush = volume.durability == Durability::Flush;
-        if let Err(refusal) = self.check_fixed(
+        let fits = self.check_fixed(
             volume.block_bytes,
             create::replicas_per_domain(&volume),
             volume.disk_selector.as_deref(),
             is_flush,
-        ) {
+        );
+        if let Err(refusal) = fits.and_then(|()| self.check_content()) {
             let query = DeleteVolumeQuery {
                 keep_seconds: Some(0),
                 reason: refusal.message().to_owned(),
@@ -288,6 +309,25 @@ impl Wanted<'_> {
         cluster.set_policy(self.name, &policy)?;
         cluster.label(self.name, [(labels::SOURCE, Some(self.mark().as_str()))])?;
         self.volume()?.ok_or_else(|| self.gone())
+    }
+
+    /// Refuses content that does not fit the claim. A controller that can't read the volume leaves that to NodeStageVolume.
+    fn check_content(&self) -> Result<(), Status> {
+        if !self.needs.depends_on_content() {
+            return Ok(());
+        }
+        let address = self.driver.own_node().ok().and_then(|it| it.nbd_address);
+        match address.map(|it| Content::read(&reachable(&it), self.name)) {
+            Some(Ok(content)) => self.needs.check(content, &self.source.to_string()),
+            unread => {
+                warn!(
+                    volume = self.name,
+                    ?unread,
+                    "could not check the source's content"
+                );
+                Ok(())
+            }
+        }
     }
 
     /// Refuses a class that asks for other values of the settings that a volume inherits.

@@ -4,7 +4,7 @@ use super::stage::unlisted;
 use super::{Machine, filesystem, unattached, volume_id};
 use crate::capabilities;
 use crate::refusals::{needed, status};
-use crate::sizes::{Range, signed};
+use crate::sizes::{self, Range};
 use isthmus_attach::mounts;
 use isthmus_attach::partitions::Partitions;
 use isthmus_csi_interface::v1::{NodeExpandVolumeRequest, NodeExpandVolumeResponse};
@@ -62,7 +62,6 @@ pub fn expand(
         filesystem::grow(&mount.fs_type, &node.to_string_lossy(), bytes, path)?;
     }
     Ok(NodeExpandVolumeResponse {
-        // It includes a LUKS header.
-        capacity_bytes: signed(bytes.max(volume.bytes)),
+        capacity_bytes: sizes::capacity(volume.bytes, sizes::header_bytes(&volume.labels)),
     })
 }

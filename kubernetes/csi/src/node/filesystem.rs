@@ -5,6 +5,7 @@ use super::medium::Medium;
 use crate::capabilities::FileSystem;
 use crate::parameters::FILE_SYSTEMS;
 use crate::programs;
+use crate::sizes::XFS_BYTES_MIN;
 use rustix::fs::{Gid, Mode};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -18,8 +19,6 @@ const NETWORK_DEVICE: &str = "_netdev";
 const DEFAULT: &str = "ext4";
 /// The same on a node that can't let ext4 grow while it is mounted.
 const DEFAULT_THAT_GROWS: &str = "xfs";
-/// `mkfs.xfs` makes nothing smaller.
-const XFS_BYTES_MIN: u64 = 300 << 20;
 /// What `ext4` leaves unused at the end of its device at most: less than a group.
 const EXT4_REST_BYTES_MAX: u64 = 16 << 20;
 /// `e2fsck`: from here on, something is left uncorrected.

@@ -6,6 +6,7 @@ use super::record::Record;
 use super::{Machine, encryption, filesystem, path, recovery, unattached, volume_id};
 use crate::attachment::Wanted;
 use crate::capabilities::{self, Access, Use};
+use crate::controller::describe;
 use crate::controller::publish::READ_ONLY;
 use crate::parameters::{self, FS_TYPE};
 use crate::programs;
@@ -61,9 +62,13 @@ pub fn stage_claimed(
     let volume = volume.map_err(status)?;
     let node = machine.local_node(Some(&volume))?;
     let published = published_to(&volume, &node.name)?;
-    if published.attachment.is_some() && access.used_as != Use::Block {
+    let is_mount = access.used_as != Use::Block;
+    if published.attachment.is_some()
+        && is_mount
+        && describe::publications(&volume).any(|it| !it.read_only)
+    {
         return Err(Status::failed_precondition(format!(
-            "volume {id} is shared with other nodes, so no file system on it can be mounted; unpublish it from all nodes first"
+            "volume {id} is shared with other nodes for writing, so no file system on it can be mounted; unpublish it from all nodes first"
         )));
     }
     let since_ms = published.since_ms;
@@ -76,6 +81,7 @@ pub fn stage_claimed(
         nbd: &node.nbd,
         since_ms,
         attachment: published.attachment,
+        has_overlay: is_mount && published.read_only,
         device: volume.published.first().and_then(|it| it.device.as_deref()),
     };
     let (device, was_there) = machine

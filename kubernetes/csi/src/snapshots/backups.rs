@@ -1,11 +1,12 @@
 //! Snapshots that become backups. A held snapshot in the cluster fixes the content at once; it is released when its backup is complete.
 
 use super::id::SnapshotId;
-use super::{Found, Kind, local};
+use super::{Found, Kind, Member, local};
 use crate::cluster::{Cluster, Trouble, optional};
-use crate::waiting;
+use crate::{sizes, waiting};
 use isthmus_api::{
-    Backup, BackupQuery, BackupsQuery, CancelJob, CreateBackup, Job, JobState, Snapshot, endpoints,
+    Backup, BackupQuery, BackupVolume, BackupsQuery, CancelJob, CreateBackup, Job, JobState,
+    Snapshot, endpoints,
 };
 use tonic::Status;
 
@@ -65,11 +66,9 @@ pub fn look(cluster: &Cluster, name: &str, repository: &str) -> Result<Option<Fo
             pending,
         ) {
             (Ok(Some(backup)), _) => Some(found(name, &backup)),
-            (_, Some(snapshot)) => Some(Found {
-                id: id(name, repository),
-                is_ready: false,
-                ..local::found(&snapshot)
-            }),
+            (_, Some(snapshot)) => {
+                Some(local::found(cluster, &snapshot)?.becoming(id(name, repository)))
+            }
             (listed, None) => listed.map(|_| None)?,
         },
     )
@@ -206,6 +205,12 @@ fn id(name: &str, repository: &str) -> SnapshotId {
 }
 
 fn found(name: &str, backup: &Backup) -> Found {
+    let member = |volume: &BackupVolume| Member {
+        name: volume.name.clone(),
+        bytes: volume.bytes,
+        header_bytes: sizes::header_bytes(&volume.labels),
+        is_deleted: false,
+    };
     Found {
         id: id(name, &backup.repository),
         kind: if backup.volumes.len() > 1 {
@@ -215,10 +220,9 @@ fn found(name: &str, backup: &Backup) -> Found {
         },
         created_ms: backup.time_ms,
         is_ready: true,
-        volumes: backup
-            .volumes
-            .iter()
-            .map(|it| (it.name.clone(), it.bytes))
+        is_divisible: false,
+        volumes: (backup.volumes.iter())
+            .map(|it| (it.name.clone(), member(it)))
             .collect(),
     }
 }

@@ -35,7 +35,8 @@ pub fn delete(
 ) -> Result<DeleteSnapshotResponse, Status> {
     if let Some(id) = MemberId::parse(needed("snapshot_id", &request.snapshot_id)?) {
         match super::find(driver, &id.of)? {
-            Some(found) if !found.volumes.contains_key(&id.volume) => {}
+            Some(found) if found.is_divisible => super::delete_member(driver, &id)?,
+            Some(found) if found.member(&id.volume).is_none() => {}
             Some(found) if found.kind == Kind::Group => {
                 return Err(Status::invalid_argument(format!(
                     "snapshot {id} belongs to the group snapshot {}; delete that",
@@ -65,7 +66,8 @@ pub fn list(
     let page = Page::read(request.max_entries, &request.starting_token)?;
     let mut snapshots = match request.snapshot_id.as_str() {
         "" => {
-            let all = [local::all(&driver.cluster)?, backups::all(&driver.cluster)?];
+            // Of two entries with one ID, the finished backup counts.
+            let all = [backups::all(&driver.cluster)?, local::all(&driver.cluster)?];
             all.iter().flatten().flat_map(Found::members).collect()
         }
         id => Vec::from_iter(one(driver, id)?),
@@ -86,5 +88,5 @@ fn one(driver: &Driver, id: &str) -> Result<Option<Snapshot>, Status> {
         return Ok(None);
     };
     let found = super::find(driver, &id.of)?;
-    Ok(found.and_then(|found| found.members().find(|it| it.source_volume_id == id.volume)))
+    Ok(found.and_then(|it| Some(it.describe(&id.volume, it.member(&id.volume)?))))
 }

@@ -1,6 +1,6 @@
 //! The GroupController service: snapshots of several volumes at one point in time.
 
-use super::id::{SnapshotId, no_such_snapshot};
+use super::id::{MemberId, SnapshotId, no_such_snapshot};
 use super::{Found, Kind, timestamp};
 use crate::identity::Driver;
 use crate::refusals::needed;
@@ -79,7 +79,20 @@ fn find(driver: &Driver, id: &str, members: &[String]) -> Result<Option<Found>, 
         return Ok(None);
     };
     let actual = BTreeSet::from_iter(found.members().map(|it| it.snapshot_id));
-    if !members.is_empty() && actual != members.iter().cloned().collect() {
+    // Members that were deleted by themselves may still be listed.
+    let is_deleted = |id: &&String| {
+        let id = MemberId::parse(id).filter(|it| it.of == found.id);
+        id.and_then(|it| found.volumes.get(&it.volume))
+            .is_some_and(|it| it.is_deleted)
+    };
+    if !members.is_empty()
+        && actual
+            != members
+                .iter()
+                .filter(|it| !is_deleted(it))
+                .cloned()
+                .collect()
+    {
         return Err(Status::invalid_argument(format!(
             "snapshot_ids are not the members of group snapshot {id}, which has {}",
             actual.len()
@@ -87,6 +100,7 @@ fn find(driver: &Driver, id: &str, members: &[String]) -> Result<Option<Found>, 
     }
     Ok(Some(Found {
         kind: Kind::Group,
+        is_divisible: false,
         ..found
     }))
 }

@@ -1,6 +1,6 @@
 //! The SnapshotMetadata service: the ranges of a snapshot that hold data, and those that changed since an older snapshot.
 
-use super::id::MemberId;
+use super::id::{MemberId, no_such_snapshot};
 use crate::identity::Driver;
 use crate::log;
 use crate::service::Service;
@@ -35,7 +35,7 @@ impl SnapshotMetadata for Service<Driver> {
             "GetMetadataAllocated",
             &request.snapshot_id.clone(),
             move || {
-                let to = snapshot("snapshot_id", &request.snapshot_id)?;
+                let to = snapshot(&driver, "snapshot_id", &request.snapshot_id)?;
                 let listing = Listing::new(driver, to, None, request.max_results)?;
                 listing.stream(
                     request.starting_offset,
@@ -59,8 +59,8 @@ impl SnapshotMetadata for Service<Driver> {
             "GetMetadataDelta",
             &request.target_snapshot_id.clone(),
             move || {
-                let from = snapshot("base_snapshot_id", &request.base_snapshot_id);
-                let to = snapshot("target_snapshot_id", &request.target_snapshot_id)?;
+                let from = snapshot(&driver, "base_snapshot_id", &request.base_snapshot_id);
+                let to = snapshot(&driver, "target_snapshot_id", &request.target_snapshot_id)?;
                 let listing = Listing::new(driver, to, Some(from?), request.max_results)?;
                 listing.stream(
                     request.starting_offset,
@@ -76,13 +76,19 @@ impl SnapshotMetadata for Service<Driver> {
     }
 }
 
-fn snapshot(field: &str, text: &str) -> Result<MemberId, Status> {
+/// The snapshot, with its volume's present name.
+fn snapshot(driver: &Driver, field: &str, text: &str) -> Result<MemberId, Status> {
     let id = MemberId::read(field, text)?;
     match id.of.repository {
         Some(_) => Err(Status::invalid_argument(format!(
             "{field} is a backup, whose blocks can't be listed; use a snapshot class without repository"
         ))),
-        None => Ok(id),
+        None => {
+            let found = super::find(driver, &id.of)?;
+            let member = found.as_ref().and_then(|it| it.member(&id.volume));
+            let volume = member.ok_or_else(|| no_such_snapshot(text))?.name.clone();
+            Ok(MemberId { volume, ..id })
+        }
     }
 }
 
