@@ -1,5 +1,7 @@
 //! The storage cluster, through its admin API. Nothing here ever accepts data loss.
 
+mod copying;
+
 use isthmus_api::client::{Answer, Client, ClientError, Options, Route, is_confirmed};
 use isthmus_api::endpoint::Request;
 use isthmus_api::{
@@ -328,24 +330,29 @@ impl Storage {
         request: Request<T>,
     ) -> Result<Answer<T>, Error> {
         let client = Arc::clone(&self.client);
-        match tokio::task::spawn_blocking(move || client.call(route, &request)).await {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(ClientError::Refused(refusal)))
-                if matches!(refusal.status.as_u16(), 401 | 403) =>
-            {
-                Err(Error::Refused(format!(
-                    "the storage cluster denies the operator access ({}: {}); give it the role `operator`, or `admin` for asynchronous pairs, backups and VolSync, as docs/kubernetes/kubernetes.md shows",
-                    refusal.error.error, refusal.error.reason
-                )))
-            }
-            Ok(Err(ClientError::Refused(refusal))) => {
-                Err(Error::Refused(refusal.error.to_string()))
-            }
-            Ok(Err(nobody)) => Err(Error::Passing(format!(
-                "no storage node answers ({nobody}); check the operator's --api"
-            ))),
-            Err(ended) => Err(Error::Passing(ended.to_string())),
+        blocking(move || client.call(route, &request).map_err(explain)).await
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|ended| Error::Passing(ended.to_string()))?
+}
+
+fn explain(error: ClientError) -> Error {
+    match error {
+        ClientError::Refused(refusal) if matches!(refusal.status.as_u16(), 401 | 403) => {
+            Error::Refused(format!(
+                "the storage cluster denies the operator access ({}: {}); give it the role `operator`, or `admin` for asynchronous pairs, backups and VolSync, as docs/kubernetes/kubernetes.md shows",
+                refusal.error.error, refusal.error.reason
+            ))
         }
+        ClientError::Refused(refusal) => Error::Refused(refusal.error.to_string()),
+        nobody @ ClientError::Nobody(_) => Error::Passing(format!(
+            "no storage node answers ({nobody}); check the operator's --api"
+        )),
     }
 }
 

@@ -10,6 +10,8 @@
 //!   isthmus.dev/restic   backup: a backup job       restore: a restored volume  ──▶ an image
 //! ```
 //!
+//! With `destinationPVC`, a destination overwrites that [`claim`] instead of making an image.
+//!
 //! * Every step can be repeated. It finds its earlier work by name, and a choice is saved in the status before it is acted on.
 //! * A user may be able to write the status, so it grants nothing: names in the storage derive from the namespace or the object's UID.
 //! * An object gets its finalizer before anything is made for it, and an image gets its VolumeSnapshotContent before its hold.
@@ -19,6 +21,7 @@
 //! [`repository`], [`retention`] and [`images`]. [`sweeper`] frees what deleted images have held.
 
 mod backup;
+mod claim;
 pub mod controllers;
 mod images;
 mod jobs;

@@ -7,6 +7,7 @@ use super::frame::{
 };
 use super::header::{BLOCK_BYTES, Header, JSON_BYTES_MAX, MAGIC, PREFIX_BYTES, VERSION};
 use bytes::{Buf, Bytes, BytesMut};
+use std::io::{self, Read};
 
 /// The decoder of one stream. After an error it must not be used any more.
 #[derive(Debug, Default)]
@@ -200,6 +201,29 @@ impl Decoder {
         StreamError::Damaged {
             at: self.taken,
             why,
+        }
+    }
+}
+
+impl Header {
+    /// Reads the header at the start of a stream. Also returns all bytes that were read; none for an empty input.
+    ///
+    /// # Errors
+    /// The input's own, or `InvalidData` if it does not begin with a whole header.
+    pub fn read(input: &mut impl Read) -> io::Result<Option<(Header, Vec<u8>)>> {
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+        let (mut decoder, mut start, mut piece) = (Decoder::default(), Vec::new(), [0; 4096]);
+        loop {
+            let length = input.read(&mut piece)?;
+            if length == 0 {
+                let error = decoder.finish().err().filter(|_| !start.is_empty());
+                return error.map_or(Ok(None), |it| Err(invalid(it)));
+            }
+            start.extend_from_slice(&piece[..length]);
+            decoder.push(&piece[..length]);
+            if let Some(Item::Header(header, _)) = decoder.next_item().map_err(invalid)? {
+                return Ok(Some((*header, start)));
+            }
         }
     }
 }

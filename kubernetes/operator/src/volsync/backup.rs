@@ -69,7 +69,7 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
     }
     step.note("backup", &backup.id);
     Ok(Synced {
-        point_time: time_of_ms(backup.time_ms),
+        point_time: Some(time_of_ms(backup.time_ms)),
         summary: format!(
             "backup {:.8}: read {} bytes, stored {}",
             backup.id, backup.read_bytes, backup.stored_bytes

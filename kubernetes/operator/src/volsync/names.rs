@@ -6,9 +6,11 @@ use jiff::Timestamp;
 /// The beginning of them all.
 pub const PREFIX: &str = "volsync-";
 
-/// The protection of the ReplicationSource with this namespace and name. Both clusters compute it.
-pub fn protection(namespace: &str, source: &str) -> String {
-    format!("{PREFIX}{:.32}", hash(&["protection", namespace, source]))
+/// The possible protections of the ReplicationSource with this namespace and name. Both clusters compute them. The second one is for
+/// the way back, from a cluster that has received the first.
+pub fn protections(namespace: &str, source: &str) -> [String; 2] {
+    let first = format!("{PREFIX}{:.32}", hash(&["protection", namespace, source]));
+    [first.clone(), first + "-back"]
 }
 
 /// The beginning of the names of a namespace's repositories.

@@ -101,7 +101,7 @@ pub struct Status {
     pub conditions: Vec<Condition>,
 }
 
-/// Names a VolumeSnapshot in the object's namespace.
+/// Names a VolumeSnapshot or a claim in the object's namespace.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Image {

@@ -22,6 +22,8 @@ const WANTED: &str = "syncPoint";
 const PROGRESS: (&str, &str) = ("syncProgress", "syncProgressTime");
 /// A transfer that stands still for this long is an error.
 const STILL_SECONDS: i64 = 300;
+/// The protection that this source last chose.
+const PROTECTION: &str = "protection";
 /// The volume that this source last gave to its protection.
 const VOLUME: &str = "volume";
 
@@ -33,9 +35,8 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
     parameters.finish()?;
     tenancy::check_peer(step, &peer, &step.namespace).await?;
 
-    let name = names::protection(&step.namespace, &step.owner.name);
     let volume = tenancy::volume(step).await?;
-    let found = find(step, &name).await?;
+    let (name, found) = choose(step).await?;
     if let Some(other) = found.as_ref().filter(|it| !is_own(step, it, Some(&volume))) {
         return Err(Halt::refused(format!(
             "protection {name} has another volume, or is not the source (its role is {:?}); see domain-ctl describe protection {name}",
@@ -49,7 +50,7 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
     let wanted = step.noted(WANTED).and_then(|it| it.parse::<u64>().ok());
     let Some(wanted) = wanted.filter(|it| *it <= newest + 1) else {
         step.note(WANTED, newest + 1);
-        step.note("protection", &name);
+        step.note(PROTECTION, &name);
         return Err(Halt::Chosen);
     };
     // The storage warns of a point that is older than two scheduled gaps. Those take long to compute, so not at every look.
@@ -74,7 +75,7 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
     if let Some(point) = arrived {
         step.note("point", point.number);
         return Ok(Synced {
-            point_time: time_of_ms(point.at_ms),
+            point_time: Some(time_of_ms(point.at_ms)),
             summary: format!("peer {peer} has point {}", point.number),
         });
     }
@@ -97,8 +98,7 @@ pub async fn sync(step: &mut Step<'_>, run: &Run) -> Result<Synced, Halt> {
 
 /// Ends the source's protection. The peer keeps its copy and its points.
 pub async fn end(step: &Step<'_>) -> Result<(), Error> {
-    let name = names::protection(&step.namespace, &step.owner.name);
-    let Some(protection) = find(step, &name).await? else {
+    let (name, Some(protection)) = choose(step).await? else {
         return Ok(());
     };
     let volume = match tenancy::volume(step).await {
@@ -111,14 +111,34 @@ pub async fn end(step: &Step<'_>) -> Result<(), Error> {
     }
 }
 
-/// The protection with this name.
-pub async fn find(step: &Step<'_>, name: &str) -> Result<Option<Protection>, Error> {
-    let all = step
-        .site
-        .storage
-        .confirmed(endpoints::list_protections())
-        .await?;
-    Ok(all.items.into_iter().find(|it| it.name == name))
+/// The names that the protection of this ReplicationSource may have, each with the protection that has it.
+pub async fn candidates(
+    step: &Step<'_>,
+    namespace: &str,
+    source: &str,
+) -> Result<[(String, Option<Protection>); 2], Error> {
+    let request = endpoints::list_protections();
+    let all = step.site.storage.confirmed(request).await?.items;
+    Ok(names::protections(namespace, source).map(|name| {
+        let found = all.iter().find(|it| it.name == name).cloned();
+        (name, found)
+    }))
+}
+
+/// The source's protection: the one that it has, or else the first name under which this cluster receives nothing.
+async fn choose(step: &Step<'_>) -> Result<(String, Option<Protection>), Error> {
+    let [first, second] = candidates(step, &step.namespace, &step.owner.name).await?;
+    let role = |it: &Option<Protection>| it.as_ref().map(|it| it.role);
+    Ok(match (role(&first.1), role(&second.1)) {
+        (_, Some(ProtectionRole::Source)) => second,
+        // The roles of its own protection may have been changed by an administrator.
+        (Some(ProtectionRole::Receiver), None)
+            if step.noted(PROTECTION).as_ref() != Some(&first.0) =>
+        {
+            second
+        }
+        _ => first,
+    })
 }
 
 /// A source of the same name in the other Kubernetes cluster of a stretched storage cluster has the same protection name. And an
@@ -180,8 +200,8 @@ async fn conform(
 
 async fn delete(step: &Step<'_>, name: &str) -> Result<(), Error> {
     let query = DeleteProtectionQuery {
-        force: false,
         reason: step.reason(),
+        ..DeleteProtectionQuery::default()
     };
     let request = endpoints::delete_protection(name, &query);
     step.site.storage.call(request).await.map(drop)

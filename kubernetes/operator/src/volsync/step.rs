@@ -60,8 +60,8 @@ pub enum Halt {
 /// The result of a sync.
 #[derive(Debug)]
 pub struct Synced {
-    /// The time whose content the copy holds.
-    pub point_time: Timestamp,
+    /// The time whose content the copy holds; none if there was nothing to copy.
+    pub point_time: Option<Timestamp>,
     /// A summary of the sync, for people.
     pub summary: String,
 }

@@ -33,13 +33,18 @@ pub async fn check_server(step: &Step<'_>, server: &str) -> Result<(), Error> {
 
 /// The Isthmus volume of a source's claim.
 pub async fn volume(step: &Step<'_>) -> Result<String, Error> {
-    let (cluster, name) = (&step.site.cluster, &step.spec.claim);
-    check_name("spec.sourcePVC", name)?;
+    volume_of(step, "spec.sourcePVC", &step.spec.claim).await
+}
+
+/// The Isthmus volume of the claim that this field names.
+pub async fn volume_of(step: &Step<'_>, field: &str, name: &str) -> Result<String, Error> {
+    let cluster = &step.site.cluster;
+    check_name(field, name)?;
     let refused = |why: &str| Error::Refused(format!("claim {name} {why}"));
     let claims = cluster.within::<PersistentVolumeClaim>(&step.namespace);
     let claim = claims.get_opt(name).await?;
     let claim = claim.ok_or_else(|| refused("does not exist"))?;
-    if claim.annotations().contains_key(COPY_TRIGGER) {
+    if claim.annotations().contains_key(COPY_TRIGGER) && name == step.spec.claim {
         return Err(refused(&format!(
             "has the annotation {COPY_TRIGGER}, which this provider does not support; remove it, and use spec.trigger.manual"
         )));

@@ -300,7 +300,10 @@ fn has_finalizer(object: &impl ResourceExt) -> bool {
 /// Records a sync's success. One write has it all, so a client that sees its manual trigger also sees its image.
 fn finish(step: &mut Step<'_>, run: &Run, synced: Synced) {
     let end = times::now();
-    step.note("pointTime", format!("{:.0}", synced.point_time));
+    match synced.point_time {
+        Some(time) => step.note("pointTime", format!("{time:.0}")),
+        None => step.forget("pointTime"),
+    }
     let status = &mut step.status;
     status.last_manual_sync = status.external.remove(MANUAL);
     status.external.retain(|key, _| !key.starts_with("sync"));
@@ -322,7 +325,9 @@ async fn announce<const IS_SOURCE: bool>(step: &Step<'_>, object: &Replication<I
         (Some(mover), _) if after.shows_error() && !before.shows_error() => {
             (Severity::Warning, "TransferFailed", mover.logs.clone())
         }
-        (_, Some(image)) if after.latest_image != before.latest_image => {
+        (_, Some(image))
+            if after.latest_image != before.latest_image && image.api_group == images::GROUP =>
+        {
             let text = format!("the latest image is VolumeSnapshot {}", image.name);
             (Severity::Normal, "VolumeSnapshotCreated", text)
         }

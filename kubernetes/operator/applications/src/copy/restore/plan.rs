@@ -367,6 +367,27 @@ impl<'a> Plan<'a> {
                 &["spec", "mountOptions"],
                 class.items(&["mountOptions"]).to_vec(),
             );
+            // Any claim of this class gets its fixed Secret, wherever that is.
+            for (field, call) in [
+                ("nodeStageSecretRef", "stage"),
+                ("nodePublishSecretRef", "publish"),
+            ] {
+                let [name, namespace] = ["name", "namespace"].map(|it| {
+                    class.text(&[
+                        "parameters",
+                        &format!("csi.storage.k8s.io/node-{call}-secret-{it}"),
+                    ])
+                });
+                let is_fixed = [name, namespace]
+                    .iter()
+                    .all(|it| !it.is_empty() && !it.contains('$'));
+                if is_fixed && !volume.at(&["spec", "csi", field]).is_null() {
+                    volume.set(
+                        &["spec", "csi", field],
+                        json!({"name": name, "namespace": namespace}),
+                    );
+                }
+            }
         }
         self.volumes.push(NewVolume {
             source: source.clone(),
