@@ -23,6 +23,18 @@ impl Pair {
     /// Starts both, and does not pair them.
     #[must_use]
     pub fn start_apart(options: &Options) -> Pair {
+        Pair::start_named(options, Node::DATA.map(Node::domain))
+    }
+
+    /// Starts both, and pairs them. The far one calls its sites `east` and `west`.
+    #[must_use]
+    pub fn start_in_regions(options: &Options) -> Pair {
+        let pair = Pair::start_named(options, ["east", "west"]);
+        pair.join(&[], &[]);
+        pair
+    }
+
+    fn start_named(options: &Options, far_sites: [&str; 2]) -> Pair {
         let near = Options {
             https: true,
             timing: Timing::USUAL,
@@ -38,6 +50,12 @@ impl Pair {
             far: Cluster::lay_out(&far),
         };
         for node in Node::ALL {
+            let file = pair.far.folder().join(format!("{}.toml", node.name()));
+            let mut text = fs::read_to_string(&file).expect("it was laid out");
+            for (old, new) in Node::DATA.into_iter().zip(far_sites) {
+                text = text.replace(old.domain(), new);
+            }
+            fs::write(file, text).expect("the cluster's folder can be written");
             pair.near.start_node(node);
             pair.far.start_node(node);
         }

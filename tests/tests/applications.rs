@@ -1,6 +1,7 @@
 //! Applications fail over between two Kubernetes clusters: checked with the real operator and the real `domain-ctl`.
 
 mod backups;
+mod callers;
 mod checks;
 mod commands;
 mod control_planes;

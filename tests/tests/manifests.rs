@@ -396,3 +396,37 @@ fn check_fields(value: &Value, schema: &Value) {
     };
     assert_eq!(schema["type"], kind, "{value}");
 }
+
+/// Ramen expands no templates, Velero's mover has its claim in another namespace, and the csi-addons sidecar reads the stage Secret.
+#[test]
+fn the_encrypted_class_names_one_secret_that_the_sidecar_may_read() {
+    let class = &documents(&manifests().join("examples/encrypted-class.yaml"))[0]["parameters"];
+    let manual = text(&workspace().join("docs/operate/encryption.md"));
+    let role = documents(&optional("csi-addons/rbac.yaml")).remove(2);
+    let rule = each(&role["rules"]).find(|it| words(&it["resources"]) == ["secrets"]);
+    for call in ["stage", "publish"] {
+        let [name, namespace] = ["name", "namespace"].map(|it| {
+            let key = format!("csi.storage.k8s.io/node-{call}-secret-{it}");
+            let value = class[&key].as_str().unwrap();
+            assert!(manual.contains(&format!("{key}: {value}\n")), "{key}");
+            value
+        });
+        assert!(words(&rule.unwrap()["resourceNames"]).contains(&name));
+        assert_eq!(role["metadata"]["namespace"], namespace);
+    }
+}
+
+#[test]
+fn each_shipped_class_has_a_storage_profile() {
+    let names = |file: &str| {
+        Vec::from_iter(
+            documents(&manifests().join(file))
+                .iter()
+                .map(|it| it["metadata"]["name"].clone()),
+        )
+    };
+    assert_eq!(
+        names("kubevirt/storageprofiles.yaml"),
+        names("storageclass.yaml")
+    );
+}

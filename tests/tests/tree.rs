@@ -126,6 +126,7 @@ const ARROWS: [(&str, &[&str]); 34] = [
             "isthmus-api",
             "isthmus-resources",
             "isthmus-applications",
+            "isthmus-transfer",
         ],
     ),
     (

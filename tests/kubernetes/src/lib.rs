@@ -41,7 +41,8 @@ pub struct Kubernetes {
     front: Front,
     client: Client,
     folder: TempDir,
-    controllers: Option<Child>,
+    controllers: Vec<Child>,
+    direct_kubeconfig: PathBuf,
 }
 
 impl Kubernetes {
@@ -49,19 +50,26 @@ impl Kubernetes {
     /// not in use) and fill in token Secrets. Nothing binds claims or makes pods.
     #[must_use]
     pub fn start() -> Kubernetes {
-        Kubernetes::with(true)
+        Kubernetes::with(|it| vec![it.start_controllers()])
     }
 
     /// Only the API server: a deleted claim, volume or namespace stays, and so do the objects of a deleted owner.
     #[must_use]
     pub fn start_without_controllers() -> Kubernetes {
-        Kubernetes::with(false)
+        Kubernetes::with(|_| Vec::new())
     }
 
-    fn with(has_controllers: bool) -> Kubernetes {
+    /// The API server with the scheduler, and the controller that binds claims.
+    #[must_use]
+    pub fn start_with_scheduler() -> Kubernetes {
+        Kubernetes::with(server::Server::start_scheduling)
+    }
+
+    fn with(start_controllers: fn(&server::Server) -> Vec<Child>) -> Kubernetes {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let lease = Lease::take();
-        let controllers = has_controllers.then(|| lease.server.start_controllers());
+        let controllers = start_controllers(&lease.server);
+        let direct_kubeconfig = lease.server.folder.join("kubeconfig");
         let front = Front::start(lease);
         let client = Client::new(&front.url(), request::ADMIN_TOKEN);
         Kubernetes {
@@ -69,6 +77,7 @@ impl Kubernetes {
             client,
             folder,
             controllers,
+            direct_kubeconfig,
         }
     }
 
@@ -76,6 +85,12 @@ impl Kubernetes {
     #[must_use]
     pub fn url(&self) -> String {
         self.front.url()
+    }
+
+    /// The administrator's kubeconfig for `kubectl`, which sends no token over HTTP. Its requests bypass the front.
+    #[must_use]
+    pub fn direct_kubeconfig(&self) -> PathBuf {
+        self.direct_kubeconfig.clone()
     }
 
     /// A kubeconfig file for the administrator.
@@ -144,9 +159,9 @@ impl Kubernetes {
 
 impl Drop for Kubernetes {
     fn drop(&mut self) {
-        if let Some(controllers) = &mut self.controllers {
+        for controllers in &mut self.controllers {
             if let Ok(Some(status)) = controllers.try_wait() {
-                eprintln!("kube-controller-manager has ended early: {status}");
+                eprintln!("a controller has ended early: {status}");
             }
             drop(controllers.kill());
             drop(controllers.wait());

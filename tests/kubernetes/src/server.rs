@@ -158,29 +158,44 @@ impl Server {
 
     /// Starts `kube-controller-manager`. The caller ends it, or else the end of its thread does.
     pub fn start_controllers(&self) -> Child {
+        let keys = [
+            "--root-ca-file=cert.pem",
+            "--service-account-private-key-file=key.pem",
+        ];
+        self.start_program(
+            "kube-controller-manager",
+            &[keys[0], keys[1], "--controllers", CONTROLLERS],
+        )
+    }
+
+    /// Starts `kube-scheduler`, and the controller that binds claims. They end in the same way.
+    pub fn start_scheduling(&self) -> Vec<Child> {
+        let binder = [
+            "--controllers=persistentvolume-binder",
+            "--pvclaimbinder-sync-period=1s",
+        ];
+        vec![
+            self.start_program("kube-scheduler", &[]),
+            self.start_program("kube-controller-manager", &binder),
+        ]
+    }
+
+    fn start_program(&self, name: &str, flags: &[&str]) -> Child {
         Command::new("setpriv")
             .args(["--pdeathsig", "KILL"])
-            .arg(programs().join("kube-controller-manager"))
+            .arg(programs().join(name))
             .args([
-                "--kubeconfig",
-                "kubeconfig",
-                "--secure-port",
-                "0",
+                "--kubeconfig=kubeconfig",
+                "--secure-port=0",
                 "--leader-elect=false",
             ])
-            .args([
-                "--root-ca-file",
-                "cert.pem",
-                "--service-account-private-key-file",
-                "key.pem",
-            ])
-            .args(["--controllers", CONTROLLERS])
+            .args(flags)
             .env("GOGC", "400")
             .current_dir(&self.folder)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .expect("kube-controller-manager runs")
+            .expect("Kubernetes is installed")
     }
 
     /// Passes a request on, and the answer back as it comes.

@@ -25,7 +25,6 @@ const MIB: i64 = 1 << 20;
 const HOST: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 2);
 const STAGING: &str = "/run/staging";
 const TARGET: &str = "/run/target";
-const NODE: &str = "a1";
 
 fn main() {
     if let [_, word, launcher] = &Vec::from_iter(std::env::args())[..]
@@ -90,6 +89,11 @@ fn pass_on(port: u16) {
     });
 }
 
+fn node_id(driver: &Driver) -> String {
+    let info = driver.done(driver.node().node_get_info(NodeGetInfoRequest {}));
+    info.node_id
+}
+
 struct Used {
     id: &'static str,
     capability: VolumeCapability,
@@ -103,7 +107,7 @@ impl Used {
     fn up_at(&self, driver: &Driver, staging: &str, target: &str) {
         let request = ControllerPublishVolumeRequest {
             volume_id: self.id.to_owned(),
-            node_id: NODE.to_owned(),
+            node_id: node_id(driver),
             volume_capability: Some(self.capability.clone()),
             ..Default::default()
         };
@@ -140,7 +144,7 @@ impl Used {
         assert!(driver.devices().is_empty(), "no device is left");
         let request = ControllerUnpublishVolumeRequest {
             volume_id: self.id.to_owned(),
-            node_id: NODE.to_owned(),
+            node_id: node_id(driver),
             ..Default::default()
         };
         driver.done(driver.controller().controller_unpublish_volume(request));

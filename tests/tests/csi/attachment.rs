@@ -1,7 +1,9 @@
 //! A volume stuck at a node that died goes to another one as soon as it is proven that the old one can't serve it, and no sooner; what
 //! waits at the old one is never written over what the new one wrote.
 
+use crate::csi::requests::map;
 use crate::csi::used::Used;
+use isthmus_csi_interface::v1::{GetCapacityRequest, Topology};
 use std::fs::{self, File};
 use std::io::Write;
 use std::time::Duration;
@@ -50,6 +52,19 @@ fn a_volume_leaves_a_dead_node_once_that_can_not_serve_it() {
     );
     new.up(&at_b);
     assert_eq!(fs::read(new.target.join("file")).unwrap(), b"from a");
+    let capacity = |domain| {
+        let segments = map(&[("topology.csi.isthmus.dev/domain", domain)]);
+        let request = GetCapacityRequest {
+            accessible_topology: Some(Topology { segments }),
+            ..Default::default()
+        };
+        at_b.done(at_b.controller().get_capacity(request))
+            .available_capacity
+    };
+    assert_eq!(
+        [capacity("site-a") > 0, capacity("site-b") > 0],
+        [false, true]
+    );
     let mut file_at_b = File::create(new.target.join("file")).unwrap();
     file_at_b.write_all(b"from b").unwrap();
     file_at_b.sync_all().unwrap();

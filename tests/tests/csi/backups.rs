@@ -60,6 +60,19 @@ fn a_backup_has_the_content_of_the_first_call_and_is_restored_in_another_cluster
         (&*first.snapshot_id, first.ready_to_use),
         ("demo@nightly:nas", false)
     );
+    let ids = || {
+        let all = driver.done(
+            driver
+                .controller()
+                .list_snapshots(ListSnapshotsRequest::default()),
+        );
+        Vec::from_iter(
+            all.entries
+                .into_iter()
+                .map(|it| it.snapshot.unwrap().snapshot_id),
+        )
+    };
+    assert_eq!(ids(), ["demo@nightly:nas"]);
     fill(&near, "demo", 9, 2);
     let ready = wait_until("the backup is ready", SOON, || {
         Some(ask(&other, "nightly")).filter(|it| it.ready_to_use)
@@ -71,6 +84,8 @@ fn a_backup_has_the_content_of_the_first_call_and_is_restored_in_another_cluster
             ..first
         }
     );
+
+    assert_eq!(ids(), ["demo@nightly:nas"]);
 
     let unfinished = ask(&driver, "unwanted");
     other.done(

@@ -67,7 +67,10 @@ fn it_says_who_it_is(driver: &Driver) {
     let topology = node.accessible_topology.unwrap();
     assert_eq!(
         topology.segments,
-        map(&[("topology.csi.isthmus.dev/domain", "site-a")])
+        map(&[
+            ("topology.csi.isthmus.dev/domain", "site-a"),
+            ("topology.csi.isthmus.dev/available", "true")
+        ])
     );
 }
 
@@ -134,7 +137,7 @@ fn volumes_are_made_once(driver: &Driver) {
             ("onPeerLoss", "suspend"),
             ("preferredDomain", "site-a"),
             ("blockSize", "512"),
-            ("fsType", "xfs"),
+            ("fsType", "ext4"),
             ("csi.storage.k8s.io/pvc/name", "claim"),
         ]),
         ..wanted("pvc-1", 10 * MIB + 1)
@@ -142,14 +145,14 @@ fn volumes_are_made_once(driver: &Driver) {
     let made = create(driver, request.clone());
     assert_eq!(made.volume_id, "pvc-1");
     assert_eq!(made.capacity_bytes, 11 * MIB);
-    assert_eq!(made.volume_context, map(&[("fsType", "xfs")]));
+    assert_eq!(made.volume_context, map(&[("fsType", "ext4")]));
     let mut domains: Vec<_> = made
         .accessible_topology
         .iter()
         .flat_map(|topology| topology.segments.values())
         .collect();
     domains.sort();
-    assert_eq!(domains, ["site-a", "site-b"]);
+    assert_eq!(domains, ["site-a", "site-b", "true"]);
     assert_eq!(create(driver, request.clone()), made);
 
     for other in [

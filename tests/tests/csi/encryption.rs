@@ -69,6 +69,17 @@ fn long_a_claim_leaves_no_plaintext_in_replicas_or_backups() {
 }
 
 #[test]
+fn long_an_encrypted_claim_is_trimmed_cloned_read_by_a_mover_and_failed_over() {
+    let _turn = turn::take();
+    let folder = tests::scratch::folder(false);
+    let quickstart = Quickstart::start(&folder.path().join("data"), &[]);
+    quickstart.until("Ctrl-C");
+    let ports = [5, 0, 1, 6].map(|it| (Ports::own().base + it).to_string());
+    in_guest(&format!("clones {}", ports.join(" ")), &[]);
+    assert_eq!(quickstart.stop(), Some(0));
+}
+
+#[test]
 fn long_nodes_on_luks_say_so_and_leave_no_plaintext_on_the_disk() {
     let _turn = turn::take();
     let folder = tests::scratch::folder(false);

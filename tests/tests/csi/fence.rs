@@ -21,11 +21,12 @@ fn client(driver: &Driver) -> FenceControllerClient<Channel> {
 
 /// The addresses that the node's own driver reports.
 fn cidrs(driver: &Driver) -> Vec<Cidr> {
-    driver
-        .done(client(driver).get_fence_clients(GetFenceClientsRequest {}))
+    let answer = driver.done(client(driver).get_fence_clients(GetFenceClientsRequest {}));
+    answer
         .clients
-        .remove(0)
-        .addresses
+        .into_iter()
+        .flat_map(|it| it.addresses)
+        .collect()
 }
 
 fn fence(cidrs: &[Cidr]) -> FenceClusterNetworkRequest {
@@ -138,4 +139,23 @@ fn a_fence_that_would_lose_acknowledged_writes_is_refused() {
         Code::Unimplemented,
         client(&node).fence_cluster_network(fence(&site_a)),
     );
+}
+
+#[test]
+fn each_machine_reports_the_cidrs_that_a_fence_of_its_site_needs() {
+    let options = Options {
+        workers: vec![(Node::A1, false)],
+        ..Options::with_volume(1 << 20)
+    };
+    let cluster = Cluster::start(&options);
+    let [a, b] = Node::DATA.map(|node| Driver::start(&cluster, node));
+    let own = [
+        cluster.addresses(Node::A1).peer(),
+        cluster.worker(0).addresses.peer(),
+    ];
+    let reported = cidrs(&a);
+    let texts = Vec::from_iter(reported.iter().map(|it| it.cidr.clone()));
+    assert_eq!(texts, own.map(|it| format!("{}/32", it.ip())));
+    cluster.until_in_sync(SOON);
+    b.done(client(&b).fence_cluster_network(fence(&reported)));
 }

@@ -2,8 +2,15 @@
 
 use crate::csi::requests::{MIB, SOON, from_source, take};
 use crate::csi::used::Used;
-use isthmus_csi_interface::addons::reclaimspace::NodeReclaimSpaceRequest;
+use isthmus_csi_interface::addons::identity::capability::{self, reclaim_space};
+use isthmus_csi_interface::addons::identity::{
+    GetCapabilitiesRequest, identity_client::IdentityClient,
+};
+use isthmus_csi_interface::addons::reclaimspace::reclaim_space_controller_client::ReclaimSpaceControllerClient;
 use isthmus_csi_interface::addons::reclaimspace::reclaim_space_node_client::ReclaimSpaceNodeClient;
+use isthmus_csi_interface::addons::reclaimspace::{
+    ControllerReclaimSpaceRequest, NodeReclaimSpaceRequest,
+};
 use std::fs;
 use std::thread;
 use std::time::Duration;
@@ -110,8 +117,24 @@ fn reclaiming_frees_the_space_of_deleted_files() {
     wait_until("the space is free", SOON, || {
         used_mib().filter(|it| *it < 12)
     });
+    // csi-addons then looks for a controller with this capability, and fails the job without its answer.
+    let offline = Some(capability::Type::ReclaimSpace(capability::ReclaimSpace {
+        r#type: reclaim_space::Type::Offline.into(),
+    }));
+    let mut identity = IdentityClient::new(driver.channel());
+    let has = driver.done(identity.get_capabilities(GetCapabilitiesRequest {}));
+    assert!(has.capabilities.iter().any(|it| it.r#type == offline));
+    let mut controller = ReclaimSpaceControllerClient::new(driver.channel());
+    let of_controller = || ControllerReclaimSpaceRequest {
+        volume_id: used.id.clone(),
+    };
+    driver.done(controller.controller_reclaim_space(of_controller()));
     used.down(&driver);
     driver.refused(Code::NotFound, client.node_reclaim_space(request));
+    driver.refused(
+        Code::FailedPrecondition,
+        controller.controller_reclaim_space(of_controller()),
+    );
     used.up(&driver);
     assert_eq!(
         fs::read_to_string(used.target.join("kept")).unwrap(),

@@ -1,15 +1,9 @@
-//! Ramen's Regional-DR against two clusters. [`Resource`] makes the calls that the csi-addons controller makes for a VolumeReplication
-//! (`volumereplication_controller.go` in kubernetes-csi-addons), and the tests change its state in Ramen's order.
+//! Ramen's Regional-DR against two clusters. The tests change the state of a [`Resource`] in Ramen's order.
 
-use crate::csi::requests::{MIB, SOON, delete_volume, fill, filling, map, strings};
+use crate::csi::replication::Resource;
+use crate::csi::requests::{MIB, SOON, delete_volume, fill, filling, strings};
 use crate::csi::used::Used;
 use isthmus_api::{PeerList, ProtectionRole};
-use isthmus_csi_interface::addons::replication::controller_client::ControllerClient;
-use isthmus_csi_interface::addons::replication::get_volume_replication_info_response::Status as Health;
-use isthmus_csi_interface::addons::replication::replication_source::{
-    Type, VolumeGroupSource, VolumeSource,
-};
-use isthmus_csi_interface::addons::replication::*;
 use isthmus_csi_interface::addons::volumegroup::{
     self, CreateVolumeGroupRequest, DeleteVolumeGroupRequest, ModifyVolumeGroupMembershipRequest,
 };
@@ -18,129 +12,7 @@ use tests::cluster::{Cluster, Options};
 use tests::csi::{self, Driver};
 use tests::pair::Pair;
 use tests::patience::wait_until;
-use tonic::Code;
-use tonic::Status;
-use tonic::transport::Channel;
-
-/// A VolumeReplication in one Kubernetes cluster.
-struct Resource<'a> {
-    driver: &'a Driver,
-    source: Option<ReplicationSource>,
-}
-
-impl<'a> Resource<'a> {
-    fn new(driver: &'a Driver, source: Type) -> Resource<'a> {
-        Resource {
-            driver,
-            source: Some(ReplicationSource {
-                r#type: Some(source),
-            }),
-        }
-    }
-
-    fn of_volume(driver: &'a Driver, id: &str) -> Resource<'a> {
-        Resource::new(
-            driver,
-            Type::Volume(VolumeSource {
-                volume_id: id.to_owned(),
-            }),
-        )
-    }
-
-    fn client(&self) -> ControllerClient<Channel> {
-        ControllerClient::new(self.driver.channel())
-    }
-
-    fn promote(&self, force: bool) -> Result<(), Status> {
-        let request = PromoteVolumeRequest {
-            force,
-            replication_source: self.source.clone(),
-            ..Default::default()
-        };
-        self.driver
-            .run(self.client().promote_volume(request))
-            .map(drop)
-    }
-
-    fn demote(&self) -> Result<(), Status> {
-        let request = DemoteVolumeRequest {
-            replication_source: self.source.clone(),
-            ..Default::default()
-        };
-        self.driver
-            .run(self.client().demote_volume(request))
-            .map(drop)
-    }
-
-    fn resync(&self, force: bool) -> Result<bool, Status> {
-        let request = ResyncVolumeRequest {
-            force,
-            replication_source: self.source.clone(),
-            ..Default::default()
-        };
-        self.driver
-            .run(self.client().resync_volume(request))
-            .map(|it| it.into_inner().ready)
-    }
-
-    fn info(&self) -> Result<GetVolumeReplicationInfoResponse, Status> {
-        let request = GetVolumeReplicationInfoRequest {
-            replication_source: self.source.clone(),
-            ..Default::default()
-        };
-        self.driver
-            .run(self.client().get_volume_replication_info(request))
-            .map(tonic::Response::into_inner)
-    }
-
-    /// `replicationState: primary`. Returns whether the controller had to use force.
-    fn make_primary(&self) -> bool {
-        let parameters = map(&[("schedulingInterval", "1h")]);
-        let request = EnableVolumeReplicationRequest {
-            parameters,
-            replication_source: self.source.clone(),
-            ..Default::default()
-        };
-        let mut is_forced = false;
-        for _ in 0..2 {
-            self.driver
-                .done(self.client().enable_volume_replication(request.clone()));
-            if let Err(error) = self.promote(false) {
-                assert_eq!(error.code(), Code::FailedPrecondition, "{error}");
-                self.promote(true).unwrap();
-                is_forced = true;
-            }
-        }
-        is_forced
-    }
-
-    /// `replicationState: secondary`. Ramen sets `autoResync` after a failover.
-    fn make_secondary(&self, auto_resync: bool) {
-        self.demote().unwrap();
-        wait_until("the secondary is ready", SOON, || {
-            self.demote().unwrap();
-            self.resync(auto_resync).unwrap().then_some(())
-        });
-    }
-
-    fn until_protected(&self) {
-        let info = wait_until("the peer has a point", SOON, || {
-            Some(self.info().unwrap()).filter(|it| it.status() == Health::Healthy)
-        });
-        assert!(info.last_sync_time.is_some());
-    }
-
-    fn delete(&self) {
-        let request = DisableVolumeReplicationRequest {
-            replication_source: self.source.clone(),
-            ..Default::default()
-        };
-        for _ in 0..2 {
-            self.driver
-                .done(self.client().disable_volume_replication(request.clone()));
-        }
-    }
-}
+use tonic::{Code, Status};
 
 fn code<T: std::fmt::Debug>(result: Result<T, Status>) -> Code {
     result.unwrap_err().code()
@@ -148,6 +20,12 @@ fn code<T: std::fmt::Debug>(result: Result<T, Status>) -> Code {
 
 fn drivers(clusters: [&Cluster; 2]) -> [Driver; 2] {
     clusters.map(|it| Driver::start(it, Node::A1))
+}
+
+fn until_gone(cluster: &Cluster, name: &str) {
+    wait_until("the protection and its copy are deleted", SOON, || {
+        (cluster.protection(name).is_none() && cluster.volume(name).is_none()).then_some(())
+    });
 }
 
 #[test]
@@ -210,9 +88,9 @@ fn a_volume_is_deployed_failed_over_and_relocated_back() {
     delete_volume(&drivers[1], "demo");
     here.until_protected();
 
-    // Protection that is turned off and on goes on with the copy that is there.
+    // Protection that is turned off and on begins with a new copy.
     here.delete();
-    far.until_protection("demo", |it| it.peer_role.is_none());
+    until_gone(&far, "demo");
     fill(&near, "demo", 5, 6);
     assert!(!here.make_primary());
     here.make_secondary(false);
@@ -228,10 +106,7 @@ fn a_volume_is_deployed_failed_over_and_relocated_back() {
     near.until_protection("demo", |it| it.role == ProtectionRole::Receiver);
     there.until_protected();
     there.delete();
-    near.until_protection("demo", |it| it.peer_role.is_none());
-    here.delete();
-    delete_volume(&drivers[0], "demo");
-    assert!(near.volume("demo").is_none());
+    until_gone(&near, "demo");
 }
 
 #[test]
@@ -275,14 +150,7 @@ fn a_group_gains_a_volume_and_is_relocated_under_another_name() {
         Code::FailedPrecondition,
         client(&a).create_volume_group(creation("second", &["demo"])),
     );
-    let [here, there] = [&a, &b].map(|it| {
-        Resource::new(
-            it,
-            Type::Volumegroup(VolumeGroupSource {
-                volume_group_id: id.clone(),
-            }),
-        )
-    });
+    let [here, there] = [&a, &b].map(|it| Resource::of_group(it, &id));
     assert!(!here.make_primary());
     here.until_protected();
     assert_eq!(

@@ -64,16 +64,23 @@ pub fn delete_volume(driver: &Driver, id: &str) {
     driver.done(driver.controller().delete_volume(request));
 }
 
-/// A request for the volume. A source with `@` is a snapshot.
-pub fn from_source(used: &Used, source: &str, bytes: i64) -> CreateVolumeRequest {
-    let source = match source.contains('@') {
+/// A source with `@` is a snapshot, and any other a volume.
+pub fn content_source(id: &str) -> VolumeContentSource {
+    let source = match id.contains('@') {
         true => Type::Snapshot(SnapshotSource {
-            snapshot_id: source.to_owned(),
+            snapshot_id: id.to_owned(),
         }),
         false => Type::Volume(VolumeSource {
-            volume_id: source.to_owned(),
+            volume_id: id.to_owned(),
         }),
     };
+    VolumeContentSource {
+        r#type: Some(source),
+    }
+}
+
+/// A request for the volume, with this source.
+pub fn from_source(used: &Used, source: &str, bytes: i64) -> CreateVolumeRequest {
     CreateVolumeRequest {
         name: used.id.clone(),
         capacity_range: Some(CapacityRange {
@@ -81,9 +88,7 @@ pub fn from_source(used: &Used, source: &str, bytes: i64) -> CreateVolumeRequest
             limit_bytes: bytes,
         }),
         volume_capabilities: vec![used.capability.clone()],
-        volume_content_source: Some(VolumeContentSource {
-            r#type: Some(source),
-        }),
+        volume_content_source: Some(content_source(source)),
         ..Default::default()
     }
 }

@@ -275,10 +275,6 @@ fn a_group_snapshot_is_taken_and_deleted_whole() {
     fill(cluster, "log", 0, 8);
     rig.create(&from_source(&rig.raw("old-log"), "log@both", MIB));
     assert_eq!(filling(cluster, "old-log", 0), 7);
-    driver.refused(
-        Code::InvalidArgument,
-        driver.controller().delete_snapshot(deletion("log@both")),
-    );
     let get = GetVolumeGroupSnapshotRequest {
         group_snapshot_id: "both".to_owned(),
         snapshot_ids: ids.clone(),
@@ -297,6 +293,8 @@ fn a_group_snapshot_is_taken_and_deleted_whole() {
         Code::InvalidArgument,
         client(driver).delete_volume_group_snapshot(delete(&ids[..1])),
     );
+    driver.done(driver.controller().delete_snapshot(deletion("log@both")));
+    assert_eq!(rig.snapshots(), ["both"]);
     for _ in 0..2 {
         driver.done(client(driver).delete_volume_group_snapshot(delete(&ids)));
     }

@@ -85,8 +85,16 @@ fn a_volume_fails_over_and_back_between_two_clusters_that_know_nothing_of_each_o
     let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
     let [source, destination] = Node::DATA.map(|node| Site::new(&cluster, node));
     // A PersistentVolume's node affinity can't be changed, and is copied as it is.
-    let both = [source.topology(), destination.topology()];
-    assert_eq!(source.provision("pvc-blue").accessible_topology, both);
+    let terms = source.provision("pvc-blue").accessible_topology;
+    for labels in [&source, &destination].map(|it| it.topology().segments) {
+        let fits = |term: &&Topology| {
+            term.segments
+                .iter()
+                .all(|(key, value)| labels.get(key) == Some(value))
+        };
+        // Its site's term is for a node of version 0.3, which lacks the other label.
+        assert_eq!(terms.iter().filter(fits).count(), 2, "{terms:?}");
+    }
     source.used.up(&source.driver);
     source.write("from the source");
     assert!(destination.publish_in_vain().contains("a1"));
@@ -99,7 +107,7 @@ fn a_volume_fails_over_and_back_between_two_clusters_that_know_nothing_of_each_o
     assert_eq!(destination.read(), "from the source");
     destination.write("from the destination");
     // What is claimed meanwhile must be able to fail back, too.
-    assert_eq!(destination.provision("pvc-new").accessible_topology, both);
+    assert_eq!(destination.provision("pvc-new").accessible_topology, terms);
 
     // The source returns and acts on what it remembers, before and after its domain is activated.
     cluster.start_node(Node::A1);

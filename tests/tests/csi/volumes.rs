@@ -172,6 +172,32 @@ fn a_file_system_lives_through_restarts_growth_and_a_move_to_the_other_site() {
 }
 
 #[test]
+fn a_read_only_block_volume_leaves_its_device_writable_for_the_next_one() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20));
+    let driver = Driver::start(&cluster, Node::A1);
+    let used = Used::new(&cluster, Node::A1, "raw", csi::block());
+    used.create(&driver, 8 * MIB);
+    used.up(&driver);
+    used.hide(&driver);
+    driver.done(driver.node().node_publish_volume(used.showing(true)));
+    let device = text(&driver.devices()[0]);
+    let is_read_only = || run("blockdev", &["--getro", &device]).trim() == "1";
+    assert!(is_read_only());
+    used.down(&driver);
+    let was_left = is_read_only();
+    // As an earlier version, or another program, may have left it.
+    run("blockdev", &["--setro", &device]);
+    let next = Used::new(&cluster, Node::A1, "files", csi::mounted("ext4"));
+    next.create(&driver, 16 * MIB);
+    let staged = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| next.up(&driver)));
+    // Later tests take the same device.
+    run("blockdev", &["--setrw", &device]);
+    assert!(!was_left, "{device} stays read-only");
+    assert!(staged.is_ok(), "the next volume can't be mounted");
+    next.down(&driver);
+}
+
+#[test]
 fn block_volumes_and_xfs_work_and_wrong_calls_are_refused() {
     let cluster = Cluster::start(&Options::with_volume(16 << 20));
     let driver = Driver::start(&cluster, Node::A1);

@@ -1,6 +1,9 @@
 //! Encrypted volumes by the CSI driver. The other parts are in the script `tests/guest/encryption`.
 
 use super::*;
+use isthmus_csi_interface::addons::reclaimspace::NodeReclaimSpaceRequest;
+use isthmus_csi_interface::addons::reclaimspace::reclaim_space_node_client::ReclaimSpaceNodeClient;
+use isthmus_csi_interface::v1::volume_content_source::{Type, VolumeSource};
 use std::collections::HashMap;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::process::Command;
@@ -22,6 +25,12 @@ pub fn run(part: &str, ports: &[String]) {
         devices(&driver);
         assert!(!driver.logged().contains(KEY));
         assert!(!Path::new("/sys/block/dm-0").exists());
+    } else if part == "clones" {
+        let other = format!("http://127.0.0.1:{}", ports[3]);
+        let drivers = [("guest", &api), ("other", &other)]
+            .map(|(name, api)| Driver::start_in(Path::new("/run"), name, &["--api", api]));
+        clones_trim_and_failover(&drivers, &other);
+        assert!(!Path::new("/sys/block/dm-0").exists());
     } else {
         let status = Command::new("encryption")
             .arg(part)
@@ -42,7 +51,7 @@ fn stage(driver: &Driver, used: &Used, key: &str) -> Result<(), Status> {
             .controller()
             .controller_publish_volume(ControllerPublishVolumeRequest {
                 volume_id: used.id.to_owned(),
-                node_id: NODE.to_owned(),
+                node_id: node_id(driver),
                 volume_capability: Some(used.capability.clone()),
                 ..Default::default()
             }),
@@ -161,4 +170,91 @@ fn devices(driver: &Driver) {
     put(TARGET, &b"PLAINTEXT-CONTROL\n".repeat(4096));
     control.down(driver);
     refused(driver, &control, KEY, "no readable LUKS2 header");
+}
+
+/// Claims a volume of an encrypted class, perhaps as a clone.
+fn claim(driver: &Driver, used: &Used, bytes: i64, source: Option<&Used>) {
+    let source = source.map(|it| {
+        Type::Volume(VolumeSource {
+            volume_id: it.id.to_owned(),
+        })
+    });
+    driver.done(driver.controller().create_volume(CreateVolumeRequest {
+        name: used.id.to_owned(),
+        volume_capabilities: vec![used.capability.clone()],
+        capacity_range: Some(CapacityRange {
+            required_bytes: bytes,
+            limit_bytes: 0,
+        }),
+        parameters: entry("encrypted", "true"),
+        volume_content_source: source.map(|it| VolumeContentSource { r#type: Some(it) }),
+        ..Default::default()
+    }));
+}
+
+fn clones_trim_and_failover([driver, other]: &[Driver; 2], other_api: &str) {
+    let files = csi::mounted("ext4");
+    let readers = csi::capability(
+        files.access_type.clone().expect("a file system"),
+        Mode::MultiNodeReaderOnly,
+    );
+    let [disk, state, clone, mover] = [
+        ("disk", csi::block()),
+        ("state", files.clone()),
+        ("clone", files),
+        ("mover", readers),
+    ]
+    .map(|(id, capability)| Used { id, capability });
+    claim(driver, &disk, 20 * MIB, None);
+    up(driver, &disk);
+    assert_eq!(disk.stats(driver).usage[0].total, 20 * MIB);
+    disk.expand(driver, 24 * MIB);
+    assert_eq!(disk.stats(driver).usage[0].total, 24 * MIB);
+    disk.down(driver);
+
+    claim(driver, &state, 10 * MIB, None);
+    up(driver, &state);
+    let large = format!("{TARGET}/large");
+    put(&large, &vec![1; 6 << 20]);
+    fs::remove_file(large).expect("it is there");
+    rustix::fs::sync();
+    let trim = || {
+        let request = NodeReclaimSpaceRequest {
+            volume_id: state.id.to_owned(),
+            ..Default::default()
+        };
+        let answer =
+            driver.done(ReclaimSpaceNodeClient::new(driver.channel()).node_reclaim_space(request));
+        answer.post_usage.map(|it| it.usage_bytes)
+    };
+    patience::wait_until("the space is given back", Duration::from_secs(60), || {
+        trim().filter(|it| *it < 6 * MIB)
+    });
+    // The clones get this file only by replaying the journal.
+    write(1);
+    claim(driver, &clone, 32 * MIB, Some(&state));
+    claim(driver, &mover, 10 * MIB, Some(&state));
+    state.down(driver);
+    up(driver, &mover);
+    check(1..2);
+    mover.down(driver);
+
+    up(driver, &clone);
+    check(1..2);
+    write(2);
+    clone.down(driver);
+    let deactivated = Command::new("domain-ctl")
+        .args([
+            "--api",
+            other_api,
+            "deactivate",
+            "clusterdomain",
+            "site-a",
+            "--wait",
+        ])
+        .status();
+    assert!(deactivated.expect("domain-ctl is there").success());
+    up(other, &clone);
+    check(1..3);
+    clone.down(other);
 }

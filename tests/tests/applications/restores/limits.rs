@@ -1,7 +1,7 @@
 //! What a restore checks first, leaves out, and cleans up.
 
 use super::once::{back_up, begin, restore};
-use super::rig::{ADMIN, Bucket, RESTORE, Site, ctl, state, until_status};
+use super::rig::{ADMIN, Bucket, RESTORE, Site, ctl, example, state, until_status, volume};
 use crate::applications::definitions;
 use serde_json::{Value, json};
 use tests::cluster::{Cluster, Options};
@@ -171,4 +171,66 @@ fn a_claim_that_would_be_refused_replaces_nothing(site: &Site<'_>) {
         .delete("ResourceQuota", "blue", "small")
         .unwrap();
     assert_eq!(state(site, "blue"), (2, 2));
+}
+
+#[test]
+fn a_tenants_restored_claim_gets_only_the_secrets_that_its_class_names() {
+    let (storage, bucket) = (
+        Cluster::start(&Options::with_volume(8 << 20)),
+        Bucket::start(),
+    );
+    let site = Site::start(&storage);
+    site.install_definitions();
+    bucket.locate(&site, "blue");
+    let mut class = example("encrypted-class");
+    class["parameters"]["csi.storage.k8s.io/node-publish-secret-namespace"] =
+        "${pvc.namespace}".into();
+    site.kubernetes.create(&class).unwrap();
+    let (modes, size) = (json!(["ReadWriteOnce"]), json!({"storage": "8Mi"}));
+    let spec = json!({"accessModes": modes, "resources": {"requests": size}, "volumeName": "demo", "storageClassName": "isthmus-encrypted"});
+    let claim = put(
+        &site,
+        "PersistentVolumeClaim",
+        "data",
+        json!({"spec": spec}),
+    );
+    let forged = json!({"name": "other-key", "namespace": "red"});
+    site.kubernetes.create(&json!({
+        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "demo"},
+        "spec": {
+            "accessModes": modes, "capacity": size, "storageClassName": "isthmus-encrypted",
+            "claimRef": {"namespace": "blue", "name": "data", "uid": claim["metadata"]["uid"]},
+            "csi": {"driver": "csi.isthmus.dev", "volumeHandle": "demo", "nodeStageSecretRef": forged, "nodePublishSecretRef": forged},
+        },
+    })).unwrap();
+    site.kubernetes
+        .patch_status(
+            "PersistentVolumeClaim",
+            "blue",
+            "data",
+            &json!({"phase": "Bound"}),
+        )
+        .unwrap();
+    back_up(&site, "first", "Successful");
+    site.kubernetes
+        .delete("PersistentVolumeClaim", "blue", "data")
+        .unwrap();
+    site.kubernetes
+        .patch(
+            "PersistentVolumeClaim",
+            "blue",
+            "data",
+            &json!({"metadata": {"finalizers": null}}),
+        )
+        .unwrap();
+    restore(&site, "blue", "own", json!({}), "Successful");
+    let restored = site.get("PersistentVolume", "", &volume(&site, "blue"))["spec"]["csi"].take();
+    assert_eq!(
+        restored["nodeStageSecretRef"],
+        json!({"name": "isthmus-volume-key", "namespace": "isthmus-system"})
+    );
+    assert_eq!(
+        restored["nodePublishSecretRef"],
+        json!({"name": "other-key", "namespace": "blue"})
+    );
 }

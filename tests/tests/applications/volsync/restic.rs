@@ -1,15 +1,18 @@
 //! The provider `isthmus.dev/restic`.
 
 use super::site::{DESTINATION, SOURCE, Site, external, latest_image};
+use crate::applications::callers::region::{Region, read, until_only, write};
 use crate::applications::sites::until;
+use crate::csi::used::Used;
 use isthmus_api::{Backup, BackupList, JobKind, JobList, RepositoryList, VolumeList};
 use serde_json::{Value, json};
 use std::fs;
 use std::time::Duration;
 use tempfile::TempDir;
+use test_kubernetes::Kubernetes;
 use test_s3::{Faults, KEY_ID, SECRET, Server};
 use tests::cluster::{Cluster, Options};
-use tests::csi::Driver;
+use tests::csi::{self, Driver};
 use tests::length::short_or_long;
 use tests::{Node, scratch, tool};
 
@@ -280,4 +283,64 @@ fn a_secret_opens_only_its_own_repository_and_other_providers_are_left_alone() {
     for secret in [PASSWORD, KEY_ID, SECRET, "a wrong guess"] {
         assert!(!told.contains(secret), "{secret}");
     }
+}
+
+#[test]
+fn a_first_deployment_starts_empty_only_by_choice_and_a_claim_is_restored_in_place() {
+    let (storage, store) = (
+        Cluster::start(&Options::with_volume(8 << 20)),
+        Store::start(),
+    );
+    let site = Site::start_in(&storage, Kubernetes::start_with_scheduler());
+    let region = Region::start(&storage, &site.kubernetes);
+    site.install_definitions();
+    site.allow("blue", "servers", &store.server.endpoint());
+    store.describe(&site, "blue", &[]);
+    site.ask(DESTINATION, "blue", restic(json!({})));
+    site.until_error(DESTINATION, "blue", "or set the parameter allowEmpty");
+    let empty = site.sync(DESTINATION, "first", restic(json!({"allowEmpty": "true"})));
+    assert!(empty["external"]["pointTime"].is_null(), "{empty:#}");
+    let handle = site.handle(&latest_image(&empty));
+    let claim = region.provision(Region::request(
+        "db",
+        &csi::mounted("ext4"),
+        8 << 20,
+        &[],
+        Some(&handle),
+    ));
+    let pod = Used::new(&storage, Node::A1, "db", claim.capability.clone());
+    let write_rows = |rows| {
+        pod.up(&region.driver);
+        write(&pod, rows);
+        pod.down(&region.driver);
+    };
+    write_rows("saved");
+    site.claim("blue", "db");
+    site.sync(SOURCE, "one", restic(json!({})));
+    site.delete(SOURCE, "blue");
+    write_rows("spoiled");
+    let restored = site.sync(
+        DESTINATION,
+        "again",
+        restic(json!({"destinationPVC": "data"})),
+    );
+    assert_eq!(restored["latestImage"]["name"], "data");
+    assert!(
+        restored["external"]["previousContent"].is_string(),
+        "{restored:#}"
+    );
+
+    // Once it has restored a backup, an empty repository is a wrong one.
+    let url = format!("s3:{}/bucket/typo", store.server.endpoint());
+    store.describe(&site, "blue", &[("RESTIC_REPOSITORY", &url)]);
+    site.ask(DESTINATION, "blue", json!({"trigger": {"manual": "typo"}}));
+    site.until_error(DESTINATION, "blue", "check the repository's path");
+    site.delete(DESTINATION, "blue");
+    site.until_images(&[]);
+
+    let request = Region::request("reader", &claim.capability, 8 << 20, &[], Some("db"));
+    let reader = region.run(&storage, &region.provision(request));
+    assert_eq!(read(&reader), "saved");
+    [reader, pod].iter().for_each(|it| region.delete(it));
+    until_only(&storage, &["demo"]);
 }

@@ -32,7 +32,11 @@ pub struct Site<'a> {
 impl<'a> Site<'a> {
     /// Starts the operator, with the namespaces blue and red, but without VolSync's definitions.
     pub fn start(storage: &'a Cluster) -> Site<'a> {
-        let kubernetes = Kubernetes::start_without_controllers();
+        Site::start_in(storage, Kubernetes::start_without_controllers())
+    }
+
+    /// The same in this Kubernetes cluster.
+    pub fn start_in(storage: &'a Cluster, kubernetes: Kubernetes) -> Site<'a> {
         for file in [
             "namespace",
             "crds",
@@ -85,9 +89,14 @@ impl<'a> Site<'a> {
 
     /// Creates the claim `data` that names this volume. The first such claim is bound to it.
     pub fn claim(&self, namespace: &str, volume: &str) {
+        self.claim_as(namespace, "data", volume);
+    }
+
+    /// The same under any name.
+    pub fn claim_as(&self, namespace: &str, name: &str, volume: &str) {
         let claim = self.kubernetes.create(&json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-            "metadata": {"namespace": namespace, "name": "data"},
+            "metadata": {"namespace": namespace, "name": name},
             "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Mi"}}, "volumeName": volume},
         }));
         if self.get("PersistentVolume", "", volume).is_null() {
@@ -96,7 +105,7 @@ impl<'a> Site<'a> {
                 "spec": {
                     "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "8Mi"},
                     "csi": {"driver": "csi.isthmus.dev", "volumeHandle": volume},
-                    "claimRef": {"namespace": namespace, "name": "data", "uid": claim.unwrap()["metadata"]["uid"]},
+                    "claimRef": {"namespace": namespace, "name": name, "uid": claim.unwrap()["metadata"]["uid"]},
                 },
             });
             self.kubernetes.create(&volume).unwrap();
@@ -225,8 +234,8 @@ impl<'a> Site<'a> {
             .items
     }
 
-    /// Has the CSI driver create a volume from blue's image, and returns the byte that fills its first block.
-    pub fn provision(&self, driver: &Driver, image: &str, volume: &str) -> u8 {
+    /// The snapshot handle of blue's image.
+    pub fn handle(&self, image: &str) -> String {
         let image = self.get("VolumeSnapshot", "blue", image);
         let content = image["spec"]["source"]["volumeSnapshotContentName"]
             .as_str()
@@ -238,10 +247,15 @@ impl<'a> Site<'a> {
                 image["metadata"][field]
             );
         }
-        let snapshot_id = content["source"]["snapshotHandle"]
+        content["source"]["snapshotHandle"]
             .as_str()
             .unwrap()
-            .to_owned();
+            .to_owned()
+    }
+
+    /// Has the CSI driver create a volume from blue's image, and returns the byte that fills its first block.
+    pub fn provision(&self, driver: &Driver, image: &str, volume: &str) -> u8 {
+        let snapshot_id = self.handle(image);
         driver.done(driver.controller().create_volume(CreateVolumeRequest {
             name: volume.to_owned(),
             volume_capabilities: vec![csi::block()],
