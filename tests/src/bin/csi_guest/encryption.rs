@@ -216,8 +216,6 @@ fn clones_trim_and_failover([driver, other]: &[Driver; 2], other_api: &str) {
     up(driver, &state);
     let large = format!("{TARGET}/large");
     put(&large, &vec![1; 6 << 20]);
-    fs::remove_file(large).expect("it is there");
-    rustix::fs::sync();
     let trim = || {
         let request = NodeReclaimSpaceRequest {
             volume_id: state.id.to_owned(),
@@ -227,9 +225,17 @@ fn clones_trim_and_failover([driver, other]: &[Driver; 2], other_api: &str) {
             driver.done(ReclaimSpaceNodeClient::new(driver.channel()).node_reclaim_space(request));
         answer.post_usage.map(|it| it.usage_bytes)
     };
-    patience::wait_until("the space is given back", Duration::from_secs(60), || {
-        trim().filter(|it| *it < 6 * MIB)
+    // Encrypted zeroes take space, so ext4's journal counts with 4 MiB.
+    let limit = Duration::from_secs(60);
+    let full = patience::wait_until("the file is counted", limit, || {
+        trim().filter(|it| *it >= 10 * MIB)
     });
+    fs::remove_file(large).expect("it is there");
+    rustix::fs::sync();
+    let left = patience::wait_until("the space is given back", limit, || {
+        trim().filter(|it| *it <= full - 5 * MIB)
+    });
+    println!("a trim leaves {left} of {full} bytes");
     // The clones get this file only by replaying the journal.
     write(1);
     claim(driver, &clone, 32 * MIB, Some(&state));
