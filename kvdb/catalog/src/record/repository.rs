@@ -4,6 +4,7 @@ use crate::job_id::JobId;
 use imbl::OrdMap;
 use isthmus_engine::{NodeId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// What the cluster knows of a repository. The list of its backups is only in the repository itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +18,7 @@ pub struct RepositoryRecord {
     /// When its last prune began, in ms since 1970.
     pub pruned_ms: Option<u64>,
     /// The live volumes that were backed up to it, or were meant to be.
+    #[serde(deserialize_with = "crate::codec::collect::<BTreeMap<VolumeId, VolumeBackups>, _, _>")]
     pub volumes: OrdMap<VolumeId, VolumeBackups>,
     /// Empty below level 4, and stored apart from this released form.
     #[serde(skip)]

@@ -41,6 +41,12 @@ fn a_few_bytes_of_an_envelope_do_not_ask_for_megabytes() {
     assert_eq!(named("kvdb-snapshot-24939bf3.anything"), Verdict::Refused);
 }
 
+/// A map's length was believed before its entries were there: 1 KiB of a catalog asked for 2.4 GB.
+#[test]
+fn a_map_in_a_catalog_does_not_ask_for_gigabytes() {
+    assert_eq!(named("catalog-2cf06578.anything"), Verdict::Refused);
+}
+
 /// The log was put together by what records said of their entries, and handed over by what the entries said: with a gap.
 #[test]
 fn a_log_whose_records_lie_about_their_entries_is_refused() {
