@@ -182,16 +182,6 @@ fn decode_payload<T: DeserializeOwned>(
     Ok((value, decoder.reader().peek_read(1).is_none()))
 }
 
-/// Reads a persistent collection by way of the standard one `S`, because `imbl` allocates whatever length the input claims.
-pub(crate) fn collect<'de, S, T, D>(deserializer: D) -> Result<T, D::Error>
-where
-    S: serde::Deserialize<'de> + IntoIterator,
-    T: FromIterator<S::Item>,
-    D: serde::Deserializer<'de>,
-{
-    Ok(S::deserialize(deserializer)?.into_iter().collect())
-}
-
 /// The XOR of the checksum that an envelope has and the one that it should have; none if it is too short.
 #[must_use]
 pub fn syndrome(bytes: &[u8]) -> Option<u32> {

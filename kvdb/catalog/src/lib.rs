@@ -16,6 +16,7 @@ pub mod level;
 pub mod lookup;
 mod machines;
 pub mod members;
+mod persistent;
 pub mod placement;
 pub mod plan;
 pub mod record;

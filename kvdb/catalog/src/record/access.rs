@@ -11,10 +11,12 @@ use std::fmt;
 pub struct Access {
     /// By fingerprint; at most [`Access::CREDENTIALS_MAX`]. Expired and revoked ones stay while there is room, so that a refusal can name
     /// them.
-    #[serde(deserialize_with = "crate::codec::collect::<BTreeMap<Fingerprint, Credential>, _, _>")]
+    #[serde(
+        deserialize_with = "crate::persistent::collect::<BTreeMap<Fingerprint, Credential>, _, _>"
+    )]
     pub credentials: OrdMap<Fingerprint, Credential>,
     /// Newest last; at most [`Access::DENIALS_MAX`]. Kept apart from the audit trail, which strangers could otherwise flush.
-    #[serde(deserialize_with = "crate::codec::collect::<Vec<Denial>, _, _>")]
+    #[serde(deserialize_with = "crate::persistent::collect::<Vec<Denial>, _, _>")]
     pub denials: Vector<Denial>,
     /// Nodes whose certificates no longer count.
     pub removed: BTreeSet<NodeId>,

@@ -18,7 +18,9 @@ pub struct RepositoryRecord {
     /// When its last prune began, in ms since 1970.
     pub pruned_ms: Option<u64>,
     /// The live volumes that were backed up to it, or were meant to be.
-    #[serde(deserialize_with = "crate::codec::collect::<BTreeMap<VolumeId, VolumeBackups>, _, _>")]
+    #[serde(
+        deserialize_with = "crate::persistent::collect::<BTreeMap<VolumeId, VolumeBackups>, _, _>"
+    )]
     pub volumes: OrdMap<VolumeId, VolumeBackups>,
     /// Empty below level 4, and stored apart from this released form.
     #[serde(skip)]

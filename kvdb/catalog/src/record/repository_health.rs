@@ -19,10 +19,10 @@ pub struct RepositoryHealth {
     /// Why its last prune failed.
     pub failed_prune: Option<Incident>,
     /// The volumes whose newest backup has vanished or is damaged, with that backup's time.
-    #[serde(deserialize_with = "crate::codec::collect::<BTreeMap<VolumeId, u64>, _, _>")]
+    #[serde(deserialize_with = "crate::persistent::collect::<BTreeMap<VolumeId, u64>, _, _>")]
     pub lost: OrdMap<VolumeId, u64>,
     /// The paths of the damage marks that the store has not taken. Keep rules wait while there is one.
-    #[serde(deserialize_with = "crate::codec::collect::<Vec<String>, _, _>")]
+    #[serde(deserialize_with = "crate::persistent::collect::<Vec<String>, _, _>")]
     pub unwritten_marks: OrdSet<String>,
 }
 
