@@ -315,10 +315,10 @@ fn row_14_with_both_disks_full_writes_get_enospc_reads_and_trims_work_and_space_
     assert_eq!(fill(&mut session, &history, 0..1).1, None);
     cluster.disk(Node::B1).set_faults(Faults::none());
     assert_eq!(fill(&mut session, &history, 0..8).1, None);
-    // The two have taken more or less for the time being: it is their sizes that are to be equal.
     let [one, other] = Node::DATA.map(|node| DISK_BYTES - cluster.disk(node).free());
-    for node in Node::DATA {
-        cluster.disk(node).set_size(one.max(other) + (8 << 20));
+    // A secondary that is full one write before its primary leaves the set (row 13). So b1 gets a little more, but too little to take over.
+    for (node, mibs) in [(Node::A1, 8), (Node::B1, 10)] {
+        cluster.disk(node).set_size(one.max(other) + (mibs << 20));
     }
     let (written, error) = fill(&mut session, &history, 8..256);
     assert_eq!(error, Some(NO_SPACE), "after {written} MiB more");
