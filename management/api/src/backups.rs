@@ -47,7 +47,7 @@ pub struct Backup {
     /// Whether the last check found that some of its data can't be restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub damaged: bool,
-    /// Its IDs before keep rules removed volumes from it. They still name it.
+    /// Its IDs before volumes were removed from it. They still name it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_ids: Vec<String>,
     /// The numbers of all volumes that its cluster had, as inclusive ranges; empty if unknown.
@@ -220,6 +220,12 @@ pub struct BackupChoice {
 }
 
 impl Backup {
+    /// Whether its volumes can be deleted one by one.
+    #[must_use]
+    pub fn is_divisible(&self) -> bool {
+        self.set.is_none() && self.files.is_none()
+    }
+
     /// The time of one volume's data.
     #[must_use]
     pub fn volume_time_ms(&self, name: &str) -> u64 {

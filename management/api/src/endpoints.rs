@@ -218,6 +218,9 @@ endpoints! {
     get_backup: Viewer GET "/v1/backups/{id}" (id: BACKUP) query(BackupQuery) => Backup [200 "OK"] or [409 "A repository can't be listed"];
     /// Deletes a backup; a prune frees its space
     delete_backup: Admin DELETE "/v1/backups/{id}" (id: BACKUP) query(BackupQuery) => ObservedJob [202 "The job"];
+    /// Deletes one volume from a backup that is in no set; the backup goes with its last volume
+    delete_backup_volume: Admin DELETE "/v1/backups/{id}/volumes/{volume}" (id: BACKUP, volume: VOLUME) query(BackupQuery)
+        => ObservedJob [202 "The job"];
 
     /// The clusters that this one is paired with
     list_peers: Viewer GET "/v1/peers" => PeerList [200 "OK"];

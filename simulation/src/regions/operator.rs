@@ -57,7 +57,7 @@ pub async fn run(world: Handle) {
             end: end.await,
         };
         let (is_running, ended) = tokio::sync::oneshot::channel::<()>();
-        deletions.extend(matches!(step, Step::Forget).then_some(ended));
+        deletions.extend(matches!(step, Step::Forget | Step::ForgetVolume).then_some(ended));
         detach(async move {
             operator.take(step).await;
             drop(is_running);
@@ -237,6 +237,7 @@ impl Operator {
             | Step::Check
             | Step::Prune
             | Step::Forget
+            | Step::ForgetVolume
             | Step::TakeOver => {
                 self.take_for_backups(step).await?;
             }

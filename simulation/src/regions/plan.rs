@@ -196,6 +196,8 @@ pub enum Step {
     Check,
     Prune,
     Forget,
+    /// Deletes one volume from a backup that was taken by hand.
+    ForgetVolume,
     TakeOver,
 }
 

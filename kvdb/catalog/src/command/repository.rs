@@ -1,7 +1,9 @@
 //! Commands about repositories and their jobs.
 
 use crate::level::Level;
-use crate::record::{BackupPoint, CheckPlan, ClientFiles, JobId, RepositorySettings};
+use crate::record::{
+    BackupPoint, CheckPlan, ClientFiles, JobId, RepositorySettings, RepositoryTask,
+};
 use isthmus_engine::VolumeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +53,7 @@ pub enum RepositoryCommand {
         /// In which repository.
         name: String,
         /// What it does.
-        task: crate::RepositoryTask,
+        task: RepositoryTask,
     },
     /// A worker has done its job.
     Finish {
@@ -149,7 +151,11 @@ impl RepositoryCommand {
             | Self::SuspectByListing { .. }
             | Self::NoteUnwrittenMarks { .. }
             | Self::Configure { .. }
-            | Self::CheckIfDue { .. } => Level::FOURTH,
+            | Self::CheckIfDue { .. }
+            | Self::Begin {
+                task: RepositoryTask::ForgetVolume { .. },
+                ..
+            } => Level::FOURTH,
             _ => Level::THIRD,
         }
     }

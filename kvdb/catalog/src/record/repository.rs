@@ -123,6 +123,24 @@ pub enum RepositoryTask {
         /// The client that writes it; none for a schedule's set.
         writer: Option<String>,
     },
+    /// Removes a volume from a backup that is in no set. The backup is deleted with its last volume. From level 4.
+    ForgetVolume {
+        /// Its id.
+        backup: String,
+        /// The volume's name in it.
+        volume: String,
+    },
+}
+
+impl RepositoryTask {
+    /// The id of the backup that it deletes or replaces.
+    #[must_use]
+    pub fn deleted_backup(&self) -> Option<&str> {
+        match self {
+            Self::Forget { backup, .. } | Self::ForgetVolume { backup, .. } => Some(backup),
+            Self::Backup(_) | Self::Check { .. } | Self::Prune | Self::TakeOver { .. } => None,
+        }
+    }
 }
 
 /// The state of a backup job.

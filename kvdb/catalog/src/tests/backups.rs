@@ -252,3 +252,33 @@ fn jobs_and_holds_keep_their_first_owner_from_level_four() {
     assert_eq!(Vec::from_iter(jobs), [None, Some(owner("first"))]);
     assert_eq!(Vec::from_iter(holds), [None, Some(owner("first"))]);
 }
+
+#[test]
+fn a_backup_loses_one_volume_at_a_time_and_only_from_level_four() {
+    let begin = |task| {
+        let name = NAME.to_owned();
+        of(RepositoryCommand::Begin { name, task })
+    };
+    let (backup, other) = ("1".repeat(64), "2".repeat(64));
+    let narrow = |backup: &str, volume: &str| {
+        begin(crate::RepositoryTask::ForgetVolume {
+            backup: backup.to_owned(),
+            volume: volume.to_owned(),
+        })
+    };
+    let forget = |backup: &str| {
+        begin(crate::RepositoryTask::Forget {
+            backup: backup.to_owned(),
+            writer: None,
+        })
+    };
+    let mut cluster = Cluster::with_repository();
+    cluster.refused(narrow(&backup, "demo"));
+    cluster.catalog.level = Level::FOURTH;
+    let job = cluster.done(narrow(&backup, "demo"));
+    assert_eq!(cluster.done(narrow(&backup, "demo")), job);
+    cluster.refused(narrow(&backup, "wal"));
+    cluster.refused(forget(&backup));
+    cluster.done(forget(&other));
+    cluster.refused(narrow(&other, "wal"));
+}

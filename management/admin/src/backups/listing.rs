@@ -52,6 +52,36 @@ impl Handler for endpoints::delete_backup {
     }
 }
 
+impl Handler for endpoints::delete_backup_volume {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.query.reason)?;
+        if let Some(Answer::Job(job)) = earlier(&api.cluster.local(), call.id) {
+            return taking::shown(&api, *job).await;
+        }
+        let list = matching(&api, &self.id, self.query.repository.as_deref()).await?;
+        let backup = choice::by_id(&list.items, &self.id)?;
+        let (id, volume) = (backup.id.clone(), self.volume);
+        let refuse =
+            |why: String, next: String| Err(HttpError::conflict(ApiError::new(why).next(next)));
+        if backup.volume(&volume).is_none() {
+            return refuse(
+                format!("backup {id:.8} has no volume {volume:.63}"),
+                format!("see domain-ctl describe backup {id:.8}"),
+            );
+        } else if !backup.is_divisible() {
+            return refuse(
+                format!("backup {id:.8} belongs to a schedule or an application"),
+                format!("delete it whole: domain-ctl delete backup {id:.8}"),
+            );
+        }
+        let command = RepositoryCommand::Begin {
+            name: backup.repository.clone(),
+            task: RepositoryTask::ForgetVolume { backup: id, volume },
+        };
+        taking::begin(&api, &call, cause, command).await
+    }
+}
+
 /// The repository, and the id in it. A file that is missing or damaged can be deleted too.
 async fn find_to_delete(
     api: &Api,

@@ -13,7 +13,7 @@ pub fn kind(job: &RepositoryJob) -> JobKind {
         RepositoryTask::Backup(_) => JobKind::Backup,
         RepositoryTask::Check { .. } => JobKind::Check,
         RepositoryTask::Prune => JobKind::Prune,
-        RepositoryTask::Forget { .. } => JobKind::Forget,
+        RepositoryTask::Forget { .. } | RepositoryTask::ForgetVolume { .. } => JobKind::Forget,
         RepositoryTask::TakeOver { .. } => JobKind::Takeover,
     }
 }

@@ -116,6 +116,20 @@ impl Operator {
                     writer: None,
                 }
             }
+            Step::ForgetVolume => {
+                let mut backups = self.list().await?.items;
+                backups.retain(|it| it.is_divisible());
+                let backup = self.world.pick(backups).await?;
+                let volume = self.world.pick(backup.volumes).await?.name.clone();
+                let id = backup.id.clone();
+                self.world
+                    .with(|it| it.checkers.backups.forgotten.insert(id))
+                    .await;
+                RepositoryTask::ForgetVolume {
+                    backup: backup.id,
+                    volume,
+                }
+            }
             Step::TakeOver => RepositoryTask::TakeOver {
                 set: SCHEDULE.to_owned(),
                 writer: None,

@@ -133,7 +133,14 @@ const BACKUPS: &[Make] = &[
     },
     |_, side, _| vec![(side, Step::Check)],
     |_, side, _| vec![(side, Step::Prune)],
-    |_, side, _| vec![(side, Step::Forget), (side, Step::Prune)],
+    |_, side, for_us| match for_us % 2 {
+        0 => vec![(side, Step::Forget), (side, Step::Prune)],
+        _ => vec![
+            (side, Step::BackUp),
+            (side, Step::ForgetVolume),
+            (side, Step::Prune),
+        ],
+    },
     |_, side, for_us| vec![(side, Step::HideBackups { for_us }), (side, Step::TakeOver)],
     |_, side, for_us| vec![(side, Step::HideBackups { for_us }), (side, Step::Prune)],
     |_, side, _| {

@@ -18,10 +18,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 impl Repository {
-    /// Replaces backups of the set by ones that have only the named volumes. Returns how many; one whose tree is damaged stays as it is.
+    /// Replaces backups of the set, or of no set, by ones that have only the named volumes. Returns how many; one whose tree is damaged
+    /// stays as it is.
     pub async fn narrow(
         &self,
-        set: &Set,
+        set: Option<&Set>,
+        kept: &BTreeMap<String, BTreeSet<String>>,
+        meter: &Meter,
+    ) -> Result<usize, Error> {
+        self.with_reserve(|| self.try_narrow(set, kept, meter))
+            .await
+    }
+
+    async fn try_narrow(
+        &self,
+        set: Option<&Set>,
         kept: &BTreeMap<String, BTreeSet<String>>,
         meter: &Meter,
     ) -> Result<usize, Error> {
@@ -34,7 +45,9 @@ impl Repository {
                 index: &index,
                 meter,
             };
-            self.claim(&set.name, &set.writer).await?;
+            if let Some(set) = set {
+                self.claim(&set.name, &set.writer).await?;
+            }
             for stored in backups {
                 let Some(names) = kept.get(&stored.manifest.backup.id) else {
                     continue;

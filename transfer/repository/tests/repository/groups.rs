@@ -174,7 +174,7 @@ async fn a_narrowed_backup_answers_to_its_old_id_and_frees_the_other_volumes() {
         },
         [(old.id.clone(), ["v".into()].into())].into(),
     );
-    assert_eq!(repository.narrow(&set, &kept, &meter).await, Ok(1));
+    assert_eq!(repository.narrow(Some(&set), &kept, &meter).await, Ok(1));
     assert!(prune(&repository).await.unwrap().kept_bytes < 128 * KIB);
     assert_restores(&repository, &old, &disks[0].data).await;
     site.restic("check --read-data");

@@ -83,7 +83,10 @@ async fn a_prune_waits_for_the_missing_replacement_of_a_narrowed_backup() {
     };
     let (before, kept) = (site.files(""), [(old.id.clone(), ["v".into()].into())]);
     let meter = Meter::default();
-    assert_eq!(repository.narrow(&set, &kept.into(), &meter).await, Ok(1));
+    assert_eq!(
+        repository.narrow(Some(&set), &kept.into(), &meter).await,
+        Ok(1)
+    );
     let mut files = added_since(&site, &before);
     files.retain(|it| !it.parent().unwrap().ends_with("deleted"));
     let put_back = hide(files);

@@ -1,7 +1,7 @@
 //! The task of one job in a repository: does its work, and records the result.
 
 use super::attempt::{Attempt, Worker, is_loss};
-use super::{restoring, upkeep, writing};
+use super::{narrowing, restoring, upkeep, writing};
 use crate::node::Node;
 use crate::repositories::writers;
 use crate::seams::Pool;
@@ -37,6 +37,9 @@ async fn work(worker: Worker) {
             RepositoryTask::Prune => upkeep::prune(&attempt, &mut findings).await?,
             RepositoryTask::Forget { backup, writer } => {
                 upkeep::forget(&attempt, backup, writer.as_deref()).await?
+            }
+            RepositoryTask::ForgetVolume { backup, volume } => {
+                narrowing::run(&attempt, backup, volume).await?
             }
             RepositoryTask::TakeOver { set, writer } => {
                 upkeep::take_over(&attempt, set, writer.as_deref()).await?

@@ -111,7 +111,9 @@ pub async fn apply(
     }
     result.has_forgotten = true;
     if !narrowed.is_empty() {
-        let count = repository.narrow(&set, &narrowed, &attempt.meter).await?;
+        let count = repository
+            .narrow(Some(&set), &narrowed, &attempt.meter)
+            .await?;
         add_count(
             &mut result.summary,
             "older backups that now hold fewer volumes",
@@ -122,7 +124,7 @@ pub async fn apply(
 }
 
 /// A worker may have stopped between writing a narrowed backup and deleting the old one. Returns the ids of those.
-fn remove_replaced(backups: &mut Vec<Backup>) -> Vec<String> {
+pub fn remove_replaced(backups: &mut Vec<Backup>) -> Vec<String> {
     let replaced = BTreeSet::from_iter(
         backups
             .iter()

@@ -248,7 +248,7 @@ pub async fn spare_vanished(attempt: &Attempt, backups: &[Backup]) -> Result<(),
     Ok(())
 }
 
-async fn result(attempt: &Attempt, summary: String) -> Result<TaskResult, Error> {
+pub async fn result(attempt: &Attempt, summary: String) -> Result<TaskResult, Error> {
     Ok(result_with(
         attempt,
         summary,

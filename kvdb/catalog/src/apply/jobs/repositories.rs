@@ -64,12 +64,13 @@ impl Catalog {
             }
             RepositoryTask::Forget { backup, writer } if backup.len() == BACKUP_ID_BYTES => {
                 writer.as_deref().map_or(Ok(()), check_writer)?;
-                if let Some(job) = self.restore_from(backup) {
-                    return Err(Refusal::Invalid(format!(
-                        "job {job} is restoring from backup {backup:.8}: wait for it, or run domain-ctl cancel job {job}"
-                    )));
-                }
+                self.check_deletable(name, backup, task)?;
                 format!("delete backup {backup:.8} from repository {name}")
+            }
+            RepositoryTask::ForgetVolume { backup, volume } if backup.len() == BACKUP_ID_BYTES => {
+                check_name("volume", volume)?;
+                self.check_deletable(name, backup, task)?;
+                format!("delete volume {volume} from backup {backup:.8} in repository {name}")
             }
             RepositoryTask::TakeOver { set, writer } => {
                 check_set(set, writer.as_deref())?;
@@ -86,6 +87,36 @@ impl Catalog {
         }
         let (id, what) = self.begin_repository_job(name, task.clone(), title, cause);
         Ok(Outcome::Audited(Answer::Job(id), what))
+    }
+
+    fn check_deletable(
+        &self,
+        name: &str,
+        backup: &str,
+        task: &RepositoryTask,
+    ) -> Result<(), Refusal> {
+        if let Some(job) = self.restore_from(backup) {
+            return Err(Refusal::Invalid(format!(
+                "job {job} is restoring from backup {backup:.8}: wait for it, or run domain-ctl cancel job {job}"
+            )));
+        }
+        // Removing a volume writes a new backup, which would bring back the volumes that another job deletes meanwhile.
+        let rewrites = |it: &RepositoryTask| matches!(it, RepositoryTask::ForgetVolume { .. });
+        let collides = |other: &RepositoryTask| {
+            other != task
+                && other.deleted_backup() == Some(backup)
+                && (rewrites(other) || rewrites(task))
+        };
+        match self
+            .jobs
+            .in_repository(name)
+            .find(|it| collides(&it.2.task))
+        {
+            Some((job, ..)) => Err(Refusal::Conflict(format!(
+                "job {job} is deleting from backup {backup:.8}: wait for it, and try again"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Returns the job, and the text for the audit trail.

@@ -207,7 +207,7 @@ impl Catalog {
     #[must_use]
     pub fn is_deleting_backup(&self, id: &str) -> bool {
         let mut jobs = self.jobs.iter().filter_map(|(_, it)| it.repository_job());
-        jobs.any(|it| matches!(&it.task, RepositoryTask::Forget { backup, .. } if backup == id))
+        jobs.any(|it| it.task.deleted_backup() == Some(id))
     }
 
     /// Records the end of a check or a prune.
