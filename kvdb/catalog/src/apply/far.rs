@@ -107,7 +107,7 @@ impl Catalog {
                 chooses_volumes,
             } => self.change_protection(name, plan, *chooses_volumes, at_ms),
             C::Delete { force } => self.delete_protection(name, *force),
-            C::DeleteWithCopies => self.delete_with_copies(name),
+            C::DeleteWithCopies => self.delete_with_copies(name, at_ms),
             C::Sync => self.want_point(name),
             C::Cut {
                 after,

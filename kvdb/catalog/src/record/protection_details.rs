@@ -32,6 +32,10 @@ pub struct ProtectionDetails {
     pub damage_accepted_in: Option<u64>,
     /// When the earliest point that arrived was cut, by this cluster's clock. It stays when that point is deleted.
     pub earliest_cut_ms: Option<u64>,
+    /// After a failover to an older point: the last number before it. Points up to this one are no copies of the present content.
+    pub abandoned_number: u64,
+    /// The former members that may have writes which the peer never got.
+    pub unsent: BTreeSet<VolumeId>,
 }
 
 /// The options that either end can set.

@@ -34,6 +34,7 @@ pub(super) fn destination(
         })
     };
     let namesake = catalog.volumes.named(name).map(|it| it.0);
+    let namesake = namesake.filter(|it| !catalog.yields_name(*it, record));
     // The catalog accepts a volume from outside the protection only if it is a seed, or rejoins.
     if namesake.is_some_and(|it| !record.members.contains_key(&it))
         || Mutation::MatchCopiesByName.is_on()

@@ -184,6 +184,7 @@ fn newest_received(catalog: &Catalog, record: &ProtectionRecord) -> Option<Point
         // The receiver may still have the points of a deleted protection with this name.
         false => receiving_peer(record)?
             .newest
+            .filter(|it| it.number > record.details.abandoned_number)
             .filter(|it| it.at_ms >= record.role_since_ms || catalog.point(record, *it).is_some()),
     }
 }

@@ -1,6 +1,6 @@
 //! A source that deletes a protection can ask the receiver to delete its copies too (decision 91).
 //!
-//! The receiver deletes only data that came from that source, and keeps it as deleted volumes for a day (I22).
+//! Each end deletes only data that came from the other, and keeps it as deleted volumes for a day (I22).
 
 use crate::answer::{Answer, Refusal};
 use crate::apply::Outcome;
@@ -11,17 +11,30 @@ use isthmus_engine::VolumeId;
 const KEPT_MS: u64 = 86_400_000;
 
 impl Catalog {
-    pub(super) fn delete_with_copies(&mut self, name: &str) -> Result<Outcome, Refusal> {
+    pub(super) fn delete_with_copies(
+        &mut self,
+        name: &str,
+        at_ms: u64,
+    ) -> Result<Outcome, Refusal> {
         let record = self.serving_protection(name)?;
         let (id, cluster_id) = (record.id, record.peer);
+        let peer = self.far.peer_with_id(cluster_id);
+        // After a failover, a former copy may be all that is left of a volume that the lost source had.
+        let is_followed = peer.is_some_and(|it| it.1.unreachable.is_none())
+            && (record.heard.as_ref()).is_some_and(|it| it.standing.role == Role::Receiver);
+        let former = Vec::from_iter(self.former_copies(record).filter(|_| is_followed));
+        let peer = peer.map(|it| it.0.to_owned());
         self.delete_protection(name, false)?;
-        if let Some(peer) = self.far.peer_with_id(cluster_id).map(|it| it.0.to_owned()) {
+        if let Some(peer) = peer {
             self.paired_mut(&peer, cluster_id)?.discarded.insert(id);
         }
-        Ok(Outcome::Audited(
-            Answer::Done,
-            format!("deleted protection {name}, and asked its peer to delete the copies"),
-        ))
+        let mut what =
+            format!("deleted protection {name}, and asked its peer to delete the copies");
+        if !former.is_empty() {
+            what.push_str(&format!("; former copies deleted here: {}", former.len()));
+        }
+        self.discard(&mut what, former, at_ms);
+        Ok(Outcome::Audited(Answer::Done, what))
     }
 
     /// Deletes the protections that the peer has discarded, with their copies. Returns the texts for the audit trail.
@@ -33,7 +46,12 @@ impl Catalog {
     ) -> Result<Vec<String>, Refusal> {
         let discarded = (self.far.shared_with(cluster_id))
             .filter(|(_, it)| self.may_discard(it, details, at_ms))
-            .map(|(name, it)| (name.clone(), self.received_volumes(it)));
+            .map(|(name, it)| {
+                let copies = it
+                    .volumes(Membership::Current)
+                    .chain(self.former_copies(it));
+                (name.clone(), Vec::from_iter(copies))
+            });
         let mut news = Vec::new();
         for (name, copies) in Vec::from_iter(discarded) {
             let mut what = format!(
@@ -42,13 +60,17 @@ impl Catalog {
                 KEPT_MS / 1000
             );
             self.delete_protection(&name, true)?;
-            for id in copies {
-                self.purge_excess(&mut what, Catalog::DELETED_MAX - 1);
-                self.mark_deleted(id, at_ms, KEPT_MS);
-            }
+            self.discard(&mut what, copies, at_ms);
             news.push(what);
         }
         Ok(news)
+    }
+
+    fn discard(&mut self, what: &mut String, copies: Vec<VolumeId>, at_ms: u64) {
+        for id in copies {
+            self.purge_excess(what, Catalog::DELETED_MAX - 1);
+            self.mark_deleted(id, at_ms, KEPT_MS);
+        }
     }
 
     fn may_discard(&self, record: &ProtectionRecord, details: &PeerDetails, at_ms: u64) -> bool {
@@ -65,12 +87,11 @@ impl Catalog {
                 .any(is_retained)
     }
 
-    /// A former member that is in no received point was never sent to the peer, so this may be its only copy.
-    fn received_volumes(&self, record: &ProtectionRecord) -> Vec<VolumeId> {
-        let has_arrived = |id: &VolumeId| {
-            (self.points(record)).any(|it| it.received_ms.is_some() && self.covers(it, *id))
-        };
-        let former = record.volumes(Membership::Former).filter(has_arrived);
-        record.volumes(Membership::Current).chain(former).collect()
+    /// The former members whose content came from the peer. Any other may be the only copy of its data.
+    fn former_copies(&self, record: &ProtectionRecord) -> impl Iterator<Item = VolumeId> {
+        record.volumes(Membership::Former).filter(move |id| {
+            !record.details.unsent.contains(id)
+                && (self.points(record)).any(|it| it.received_ms.is_some() && self.covers(it, *id))
+        })
     }
 }

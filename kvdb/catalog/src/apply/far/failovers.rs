@@ -302,12 +302,9 @@ impl Catalog {
             return String::new();
         };
         let volumes = self.volumes_of_point(&record, point);
+        let has_details = self.level >= Level::FOURTH;
         self.edit_protection(name, |it| {
-            it.members
-                .values_mut()
-                .for_each(|it| *it = Membership::Former);
-            it.members
-                .extend(volumes.iter().map(|id| (*id, Membership::Current)));
+            it.replace_members(volumes.iter().copied(), has_details)
         });
         if !Mutation::KeepSetAsideNames.is_on() {
             self.give_names_back(name);
@@ -323,6 +320,16 @@ impl Catalog {
             }
             Some((id, _)) => self.drop_point(id),
             None => {}
+        }
+        let is_older = self
+            .points(&record)
+            .any(|it| it.id.number > point.id.number);
+        if is_older && has_details {
+            // The peer's newest point holds the rejected content, so a new one must replace it soon.
+            self.edit_protection(name, |it| {
+                it.details.abandoned_number = it.last_number;
+                it.wanted_number = it.last_number.saturating_add(1);
+            });
         }
         self.become_source(name, turn, at_ms)
     }

@@ -68,6 +68,7 @@ impl Catalog {
         if let Some(name) = self.protection_of(id).map(|it| it.0.to_owned()) {
             self.edit_protection(&name, |it| {
                 it.details.source_settings.remove(&id);
+                it.details.unsent.remove(&id);
                 _ = (it.members.remove(&id), it.renamed.remove(&id))
             });
             self.volumes.edit(id, |it| it.is_standby = false);
@@ -358,6 +359,24 @@ impl Catalog {
 }
 
 impl ProtectionRecord {
+    /// Makes a point's volumes the current members, and all others former ones.
+    pub(super) fn replace_members(
+        &mut self,
+        volumes: impl Iterator<Item = VolumeId>,
+        has_details: bool,
+    ) {
+        for (id, membership) in &mut self.members {
+            if has_details && self.has_own_writes && *membership == Membership::Current {
+                self.details.unsent.insert(*id);
+            }
+            *membership = Membership::Former;
+        }
+        for id in volumes {
+            self.members.insert(id, Membership::Current);
+            self.details.unsent.remove(&id);
+        }
+    }
+
     pub(super) fn describe_suspension(&self, name: &str) -> Option<String> {
         let place = if self.details.options.is_suspended {
             "here"

@@ -325,6 +325,9 @@ impl Catalog {
                 (it.role_since_ms, it.is_demoted) = (at_ms, false);
                 it.details.options.is_suspended &= standing.role.has_copies();
                 it.details.cut_failure.take_if(|_| !standing.role.sends());
+                if !standing.role.sends() {
+                    it.details.abandoned_number = 0;
+                }
                 it.has_own_writes |= standing.role == Role::Superseded;
             }
             it.standing = standing;

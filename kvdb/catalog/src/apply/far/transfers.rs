@@ -87,6 +87,17 @@ impl Catalog {
             && self.protection_of(id).is_none()
     }
 
+    /// Whether this is a former copy in another protection with the same peer. It gives up its name, so that a volume can change protections.
+    #[must_use]
+    pub fn yields_name(&self, id: VolumeId, record: &ProtectionRecord) -> bool {
+        self.level >= Level::FOURTH
+            && self.protection_of(id).is_some_and(|(_, other)| {
+                !record.members.contains_key(&id)
+                    && other.peer == record.peer
+                    && other.members[&id] == Membership::Former
+            })
+    }
+
     pub(super) fn begin_transfer(
         &mut self,
         name: &str,
@@ -128,7 +139,12 @@ impl Catalog {
                     )
                 }
                 (Destination::Existing(id), _) if self.is_seed(*id, record.peer) => continue,
-                (Destination::New(new), None) if new.name == *volume => continue,
+                (Destination::New(new), namesake)
+                    if new.name == *volume
+                        && namesake.is_none_or(|it| self.yields_name(it, &record)) =>
+                {
+                    continue;
+                }
                 _ if self.level >= Level::FOURTH => format!(
                     "the receiver has another volume named {volume:.63}: leave this one out of the protection, or export that one and delete it there; it may be the last copy of its data"
                 ),
@@ -143,7 +159,7 @@ impl Catalog {
                 &planned.destination,
                 self.volumes.named(&planned.name_in_source),
             ) {
-                self.set_aside(name, id);
+                self.set_aside(id);
             }
         }
         self.begin_intake(plan, cause)?;
@@ -187,12 +203,15 @@ impl Catalog {
     }
 
     /// Renames a copy, because another volume needs its name.
-    fn set_aside(&mut self, name: &str, id: VolumeId) {
+    fn set_aside(&mut self, id: VolumeId) {
+        let Some(name) = self.protection_of(id).map(|it| it.0.to_owned()) else {
+            return;
+        };
         let old = self.volume_names(&[id]).concat();
         let mut others = (id.0..).map(|it| format!("{old:.32}-replaced-{it}"));
         let free = others.find(|it| self.volumes.named(it).is_none());
         self.rename_volume(id, &free.unwrap_or_default());
-        self.edit_protection(name, |it| _ = it.renamed.insert(id, old));
+        self.edit_protection(&name, |it| _ = it.renamed.insert(id, old));
     }
 
     /// Renames the copies that were set aside, and are in the group after all.
@@ -206,7 +225,11 @@ impl Catalog {
             .filter(|(id, _)| record.members.get(id) == Some(&Membership::Current))
         {
             match self.volumes.named(old).map(|it| it.0) {
-                Some(other) if record.members.contains_key(&other) => self.set_aside(name, other),
+                Some(other)
+                    if record.members.contains_key(&other) || self.yields_name(other, &record) =>
+                {
+                    self.set_aside(other)
+                }
                 Some(_) => continue,
                 None => {}
             }
@@ -314,12 +337,8 @@ impl Catalog {
             });
             (it.received, it.read) = (Some(transfer.point), Vec::new());
             it.last_number = it.last_number.max(transfer.point.number);
+            it.replace_members(volumes.keys().copied(), has_details);
             (it.transfer, it.problem, it.failures, it.has_own_writes) = (None, None, (0, 0), false);
-            it.members
-                .values_mut()
-                .for_each(|it| *it = Membership::Former);
-            it.members
-                .extend(volumes.keys().map(|id| (*id, Membership::Current)));
         });
         if let Some(intake) = job.intake().filter(|_| has_details) {
             // A transfer may have begun before the level rose.

@@ -555,3 +555,26 @@ fn an_earlier_takeover_does_not_supersede_a_later_failover() {
     cluster.done(peer(PeerCommand::HeardInDetail(PEER_ID, said, details)));
     assert!(cluster.p().serves());
 }
+
+#[test]
+fn a_source_deletes_its_former_copies_only_while_its_peer_follows() {
+    for (role, is_lost) in [
+        (Role::Receiver, false),
+        (Role::Receiver, true),
+        (Role::Source, false),
+    ] {
+        let mut cluster = Cluster::receiver();
+        let record = cluster.catalog.far.protections.get_mut("p").unwrap();
+        record.members.insert(DEMO, crate::Membership::Former);
+        record.standing.role = Role::Source;
+        record.heard.as_mut().unwrap().standing.role = role;
+        let peer = cluster.catalog.far.peers.get_mut("far").unwrap();
+        peer.unreachable = is_lost.then(|| (1, "it is down".to_owned()));
+        cluster.done(protection(ProtectionCommand::DeleteWithCopies));
+        assert_eq!(
+            cluster.catalog.is_deleted(DEMO),
+            role == Role::Receiver && !is_lost,
+            "{role:?} {is_lost}"
+        );
+    }
+}
