@@ -1,4 +1,4 @@
-//! The controller service: volumes of the whole cluster, by the admin API. It keeps nothing: any number of calls may run at once, at
+//! The controller service: volumes of the whole cluster, by the admin API. It keeps no state that it needs: any number of calls may run at once, at
 //! any number of processes; the cluster decides.
 //!
 //! Reading order: [`create`], [`handles`], [`needs`], [`sources`], [`publish`], [`list`], [`expand`], [`modify`], [`validate`], [`capacity`], [`describe`].

@@ -5,6 +5,7 @@ use crate::cluster::Cluster;
 use crate::contact::Contact;
 use crate::kubernetes::Server;
 use crate::log;
+use crate::source_content::RefusedBackups;
 use isthmus_api::Node;
 use isthmus_attach::device::kernel;
 use isthmus_csi_interface::v1::identity_server::Identity;
@@ -35,6 +36,8 @@ pub struct Driver {
     pub contact: Option<Contact>,
     /// The objects that the controller's calls are at work on.
     pub claims: Claims,
+    /// See [`RefusedBackups`].
+    pub refused_backups: RefusedBackups,
     /// The name of this machine's isthmusd; none to ask it.
     pub node_name: Option<String>,
     /// The Kubernetes cluster in whose name it publishes volumes.

@@ -10,6 +10,8 @@ pub const GROUP: &str = "csi.isthmus.dev/group";
 pub const MISSING: &str = "csi.isthmus.dev/missing";
 /// The ID of a group that no longer lists this standby volume. It leaves the group when this cluster is promoted.
 pub const LEAVING: &str = "csi.isthmus.dev/leaving";
+/// The ID of a group that lists this volume, which arrived in another protection. It joins the group once it has left that one.
+pub const JOINING: &str = "csi.isthmus.dev/joining";
 /// `true` if the volume begins with a LUKS header, which does not count towards its capacity.
 pub const ENCRYPTED: &str = "csi.isthmus.dev/encrypted";
 /// A hash of the orchestrator's name, if a deleted volume still had that name as its handle.

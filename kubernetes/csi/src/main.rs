@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`server`], [`identity`], [`controller`], [`snapshots`], [`addons`], [`node`], [`attachment`]; what they share: [`cluster`] (the admin API),
 //! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`programs`], [`kubernetes`], [`log`],
-//! [`service`], [`claims`], [`labels`], [`paging`], [`waiting`].
+//! [`service`], [`claims`], [`labels`], [`paging`], [`source_content`], [`waiting`].
 
 mod addons;
 mod attachment;
@@ -25,6 +25,7 @@ mod server;
 mod service;
 mod sizes;
 mod snapshots;
+mod source_content;
 mod waiting;
 
 use clap::{Parser, Subcommand, ValueEnum};

@@ -11,6 +11,7 @@ use crate::kubernetes::{self, Kubernetes};
 use crate::node::freezer::Freezer;
 use crate::node::{Machine, filesystem, watchdog};
 use crate::service::Service;
+use crate::source_content::RefusedBackups;
 use anyhow::{Context, bail};
 use isthmus_attach::Attachments;
 use isthmus_attach::device::kernel;
@@ -158,6 +159,7 @@ async fn serve(options: Options) -> anyhow::Result<()> {
             .give_up_after
             .map(|seconds| Contact::new(Duration::from_secs(seconds.get()))),
         claims: Claims::default(),
+        refused_backups: RefusedBackups::default(),
         node_name: options.node_name.clone(),
         kubernetes: (options.kubernetes_owner)
             .then(|| {

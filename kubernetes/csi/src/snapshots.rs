@@ -39,6 +39,8 @@ pub struct Found {
     is_ready: bool,
     /// Whether DeleteSnapshot takes its members, although it is a group.
     is_divisible: bool,
+    /// Whether it is a backup that no longer lists its deleted members.
+    is_narrowed: bool,
     /// By the names that they had when it was taken, which their handles contain.
     volumes: BTreeMap<String, Member>,
 }
@@ -192,5 +194,9 @@ fn delete(driver: &Driver, id: &SnapshotId) -> Result<(), Status> {
 
 fn delete_member(driver: &Driver, id: &MemberId) -> Result<(), Status> {
     let _claim = driver.claims.claim("snapshot", &id.of.name)?;
-    local::delete_member(&driver.cluster, &id.of.name, &id.volume)
+    let (cluster, name) = (&driver.cluster, &id.of.name);
+    match &id.of.repository {
+        Some(repository) => backups::delete_member(cluster, name, repository, &id.volume),
+        None => local::delete_member(cluster, name, &id.volume),
+    }
 }

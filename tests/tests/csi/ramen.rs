@@ -193,3 +193,25 @@ fn a_group_gains_a_volume_and_is_relocated_under_another_name() {
     b.done(client(&b).delete_volume_group(deletion));
     assert!(far.volume("log").unwrap().labels.is_empty());
 }
+
+#[test]
+fn an_application_that_is_deleted_during_its_relocation_keeps_its_data_and_is_reported() {
+    let Pair { near, far } = Pair::start(&Options::with_volume(1 << 20));
+    let driver = Driver::start(&near, Node::A1);
+    let here = Resource::of_volume(&driver, "demo");
+    fill(&near, "demo", 0, 1);
+    assert!(!here.make_primary());
+    here.make_secondary(false);
+    // Ramen makes the same calls at the old primary when the peer is about to be promoted.
+    here.delete();
+    delete_volume(&driver, "demo");
+    let said = wait_until("status reports it", SOON, || {
+        Some(near.domain_ctl(&["status", "--check"])).filter(|it| it.code == Some(2))
+    });
+    assert!(said.out.contains("has not been promoted"), "{said:?}");
+
+    near.done(&["relocate", "protection", "demo", "--cancel"]);
+    assert_eq!(filling(&near, "demo", 0), 1);
+    near.done(&["delete", "protection", "demo", "--delete-copies"]);
+    until_gone(&far, "demo");
+}

@@ -14,6 +14,7 @@ use tests::Node;
 use tests::cluster::Cluster;
 use tests::csi::Driver;
 use tests::nbd::Session;
+use tests::random::Random;
 
 pub const MIB: i64 = 1 << 20;
 pub const SOON: Duration = Duration::from_secs(60);
@@ -97,6 +98,16 @@ pub fn from_source(used: &Used, source: &str, bytes: i64) -> CreateVolumeRequest
 pub fn fill(cluster: &Cluster, volume: &str, block: u64, byte: u8) {
     let mut session = open(cluster, volume);
     session.write(block * 4096, &[byte; 4096]).unwrap();
+    session.close();
+}
+
+/// Fills the first MiBs with data that does not compress, so that a rate limit holds their transfer up.
+pub fn fill_with_noise(cluster: &Cluster, volume: &str, mibs: u64) {
+    let (mut session, mut random) = (open(cluster, volume), Random::new(1));
+    for mib in 0..mibs {
+        let data = Vec::from_iter((0..1 << 17).flat_map(|_| random.number().to_le_bytes()));
+        session.write(mib << 20, &data).unwrap();
+    }
     session.close();
 }
 

@@ -7,6 +7,7 @@ use crate::paging::Page;
 use crate::refusals::{needed, no_such_volume};
 use crate::service::serve;
 use crate::{labels, names};
+use isthmus_api::ProtectionRole::Receiver;
 use isthmus_api::{ChangeProtection, ProtectionPlan, ProtectionRequest, Volume, endpoints};
 use isthmus_csi_interface::addons::volumegroup::controller_server::Controller;
 use isthmus_csi_interface::addons::volumegroup::list_volume_groups_response::Entry;
@@ -38,13 +39,7 @@ fn create(
     let id = names::group_id(&request.name).map_err(Status::invalid_argument)?;
     let volumes = volumes(driver)?;
     let wanted = BTreeSet::from_iter(request.volume_ids.iter().map(String::as_str));
-    // The group's objects get new names in the other Kubernetes cluster, but its far copies stay in the protection that they came with.
-    let inherited = volumes
-        .iter()
-        .filter(|it| wanted.contains(&*it.name) && it.standby.is_some());
-    let inherited = inherited
-        .filter_map(|it| it.protection.as_deref())
-        .find(|it| names::is_group_id(it));
+    let inherited = inherited_id(&driver.cluster, &volumes, &wanted)?;
     let id = inherited.unwrap_or(&id);
     if inherited.is_none()
         && !wanted.is_empty()
@@ -61,6 +56,35 @@ fn create(
     Ok(CreateVolumeGroupResponse {
         volume_group: Some(group),
     })
+}
+
+/// The group's objects get new names in the other Kubernetes cluster, but its far copies stay in the protection that they came with.
+///
+/// A claim may have changed groups since the last point, so its copy alone proves little: the protection with most of the copies counts,
+/// unless another group has asked for its other copies.
+fn inherited_id<'a>(
+    cluster: &Cluster,
+    all: &'a [Volume],
+    wanted: &BTreeSet<&str>,
+) -> Result<Option<&'a str>, Trouble> {
+    let is_wanted = |it: &&Volume| wanted.contains(&*it.name);
+    let copies = all
+        .iter()
+        .filter(|it| is_wanted(it) && it.standby.is_some());
+    let ids = BTreeSet::from_iter(copies.filter_map(|it| it.protection.as_deref()));
+    let mut best = None;
+    for id in ids.into_iter().filter(|it| names::is_group_id(it)) {
+        let current = cluster.call(&endpoints::get_protection(id))?.volumes;
+        let (ours, others): (Vec<_>, Vec<_>) = (all.iter())
+            .filter(|it| current.contains(&it.name))
+            .partition(is_wanted);
+        let is_leaving = |it: &&Volume| has_label(it, labels::LEAVING, id);
+        let is_taken = ours.iter().all(is_leaving) && !others.iter().all(is_leaving);
+        if !ours.is_empty() && !is_taken {
+            best = best.max(Some((ours.len(), others.is_empty(), id)));
+        }
+    }
+    Ok(best.map(|it| it.2))
 }
 
 fn modify(
@@ -143,21 +167,42 @@ fn set_members(driver: &Driver, id: &str, wanted: &[String]) -> Result<VolumeGro
     };
     let (missing, wanted): (BTreeSet<_>, BTreeSet<_>) =
         wanted.into_iter().partition(|it| is_missing(it));
+    let named = |name: &str| all.iter().find(|it| it.name == name);
+    let is_foreign = |it: &Volume| ![it.protection.as_deref(), group_of(it)].contains(&Some(id));
+    // A claim that changed groups shortly before a failover has its copy in the old group. That must not hold up this one either.
+    let is_receiver = protection.as_ref().is_some_and(|it| it.role == Receiver);
+    let (joining, wanted): (BTreeSet<_>, BTreeSet<_>) = wanted.into_iter().partition(|name| {
+        protection.is_some()
+            && named(name).is_some_and(|it| is_foreign(it) && (is_receiver || it.standby.is_some()))
+    });
+    let note_joining = || {
+        note(cluster, &all, (labels::JOINING, id), |it| {
+            joining.contains(&it.name)
+        })
+    };
     // The source decides on the members. Ramen empties the group at the old primary while it cleans up there.
     if protection.as_ref().is_some_and(|it| !it.serves) {
-        let is_added = |it: &&Volume| {
-            wanted.contains(&it.name)
-                && ![it.protection.as_deref(), group_of(it)].contains(&Some(id))
-        };
-        if let Some(volume) = all.iter().find(is_added) {
+        if let Some(volume) = wanted
+            .iter()
+            .filter_map(|it| named(it))
+            .find(|it| is_foreign(it))
+        {
             return Err(Status::failed_precondition(format!(
                 "volume {} is not replicated, and can join the group only at its primary",
                 volume.name
             )));
         }
         if !wanted.is_empty() {
-            note_missing(cluster, &all, (id, &wanted), missing.first().copied())?;
-            note_leaving(cluster, &all, id, |it| !wanted.contains(&it.name))?;
+            // A failover erases a copy whose first transfer has not finished.
+            let (arrived, arriving): (BTreeSet<_>, BTreeSet<_>) = wanted.iter().partition(|name| {
+                !is_receiver || named(name).is_some_and(|it| it.far_point.is_some())
+            });
+            let missing = missing.first().or(arriving.first()).copied();
+            note_missing(cluster, &all, (id, &arrived), missing)?;
+            note_joining()?;
+            note(cluster, &all, (labels::LEAVING, id), |it| {
+                group_of(it) == Some(id) && !wanted.contains(&it.name)
+            })?;
         }
         return Ok(described(driver, &all, id));
     }
@@ -167,10 +212,7 @@ fn set_members(driver: &Driver, id: &str, wanted: &[String]) -> Result<VolumeGro
             .map(|it| (&it.name, None)),
     );
     for &name in &wanted {
-        let volume = all
-            .iter()
-            .find(|it| it.name == *name)
-            .ok_or_else(|| no_such_volume(name))?;
+        let volume = named(name).ok_or_else(|| no_such_volume(name))?;
         if let Some(other) = [group_of(volume), volume.protection.as_deref()]
             .into_iter()
             .flatten()
@@ -179,20 +221,24 @@ fn set_members(driver: &Driver, id: &str, wanted: &[String]) -> Result<VolumeGro
             // The caller goes on asking for the group's health, which must not be good without this volume.
             let present = members(&all, id).map(|it| &it.name).collect();
             note_missing(cluster, &all, (id, &present), Some(name))?;
-            return Err(Status::failed_precondition(format!(
-                "volume {name} belongs to {other}, and can be in only one group or protection"
-            )));
+            return Err(Status::failed_precondition(volume.standby.clone().unwrap_or_else(|| {
+                format!("volume {name} belongs to {other}, and can be in only one group or protection")
+            })));
         }
         if group_of(volume).is_none() {
             changes.push((name, Some(id)));
         }
     }
     note_missing(cluster, &all, (id, &wanted), missing.first().copied())?;
-    note_leaving(cluster, &all, id, |_| false)?;
+    note(cluster, &all, (labels::LEAVING, id), |_| false)?;
     for (volume, group) in &changes {
         cluster.label(volume, [(labels::GROUP, *group)])?;
     }
-    if protection.is_some_and(|it| BTreeSet::from_iter(&it.volumes) != wanted) {
+    note_joining()?;
+    if protection
+        .as_ref()
+        .is_some_and(|it| BTreeSet::from_iter(&it.volumes) != wanted)
+    {
         select_again(cluster, id)?;
     }
     Ok(described(driver, &volumes(driver)?, id))
@@ -219,30 +265,41 @@ fn select_again(cluster: &Cluster, id: &str) -> Result<(), Trouble> {
     Ok(())
 }
 
-fn note_leaving(
+/// Gives the chosen volumes this label with the group's ID, and takes it from the others.
+fn note(
     cluster: &Cluster,
     all: &[Volume],
-    id: &str,
-    is_leaving: impl Fn(&Volume) -> bool,
+    (key, id): (&str, &str),
+    is_chosen: impl Fn(&Volume) -> bool,
 ) -> Result<(), Trouble> {
-    for volume in members(all, id) {
-        let value = is_leaving(volume).then_some(id);
-        if volume.labels.get(labels::LEAVING).map(String::as_str) != value {
-            cluster.label(&volume.name, [(labels::LEAVING, value)])?;
-        }
+    for volume in all
+        .iter()
+        .filter(|it| is_chosen(it) != has_label(it, key, id))
+    {
+        cluster.label(&volume.name, [(key, is_chosen(volume).then_some(id))])?;
     }
     Ok(())
 }
 
-/// After a promotion: takes out the volumes that the group does not list here. They had left it at the old primary after the last point,
-/// and as members they would be overwritten there.
-pub fn drop_leaving(driver: &Driver, id: &str) -> Result<(), Status> {
+/// After a promotion: makes the changes that the group had at the old primary after its last point.
+///
+/// A volume that has left would be overwritten there as a member. One that has joined waits until its old group has let it go.
+pub fn settle(driver: &Driver, id: &str) -> Result<(), Status> {
     let (cluster, all) = (&driver.cluster, volumes(driver)?);
-    let is_leaving = |it: &&Volume| it.labels.get(labels::LEAVING).is_some_and(|it| it == id);
-    for volume in all.iter().filter(is_leaving) {
-        cluster.label(&volume.name, [(labels::GROUP, None)])?;
+    let is_free = |it: &Volume| it.protection.is_none() && group_of(it).is_none();
+    for volume in &all {
+        let (key, group) = if has_label(volume, labels::LEAVING, id) {
+            (labels::LEAVING, None)
+        } else if has_label(volume, labels::JOINING, id)
+            && (is_free(volume) || group_of(volume) == Some(id))
+        {
+            (labels::JOINING, Some(id))
+        } else {
+            continue;
+        };
+        cluster.label(&volume.name, [(labels::GROUP, group)])?;
         select_again(cluster, id)?;
-        cluster.label(&volume.name, [(labels::LEAVING, None)])?;
+        cluster.label(&volume.name, [(key, None)])?;
     }
     Ok(())
 }
@@ -277,7 +334,14 @@ pub fn unreplicated(driver: &Driver, id: &str) -> Result<Option<String>, Status>
             )));
         }
         return Ok(Some(format!(
-            "volume {name} is not replicated: it had no point before a failover, so only the old primary has its data. Clone it there if you need it, and delete its claim"
+            "volume {name} is not replicated: it had no point before a failover, so only the cluster that created it has its data. Clone it there if you need it, and delete its claim"
+        )));
+    }
+    if let Some(volume) = all.iter().find(|it| has_label(it, labels::JOINING, id)) {
+        return Ok(Some(format!(
+            "volume {} is not replicated: it changed groups too late before a failover, and its copy is still in {}. Promote that group. If the copy is a former one, only the old primary has the newest data: clone it there if you need it, and delete its claim",
+            volume.name,
+            volume.protection.as_deref().unwrap_or("its old group")
         )));
     }
     let waiting =
@@ -301,6 +365,10 @@ fn volumes(driver: &Driver) -> Result<Vec<Volume>, Status> {
 
 fn group_of(volume: &Volume) -> Option<&str> {
     volume.labels.get(labels::GROUP).map(String::as_str)
+}
+
+fn has_label(volume: &Volume, key: &str, value: &str) -> bool {
+    volume.labels.get(key).is_some_and(|it| it == value)
 }
 
 fn members<'a>(volumes: &'a [Volume], id: &'a str) -> impl Iterator<Item = &'a Volume> {

@@ -296,7 +296,7 @@ fn promote(
         request.force,
     )?;
     if let Subject::Group(id) = subject {
-        groups::drop_leaving(driver, id)?;
+        groups::settle(driver, id)?;
     }
     Ok(PromoteVolumeResponse {})
 }
@@ -337,6 +337,10 @@ fn info(
             "this cluster is not the primary: {}",
             roles::told(&protection)
         )));
+    }
+    // The caller promotes only once, and this is its only call afterwards.
+    if let (Subject::Group(id), Ok(_claim)) = (subject, subject.claim(driver)) {
+        groups::settle(driver, id)?;
     }
     let unreplicated = match subject {
         Subject::Group(id) if protection.far_point.is_some() => groups::unreplicated(driver, id)?,

@@ -2,7 +2,7 @@
 
 use super::describe;
 use super::handles::{self, Handle};
-use super::needs::{Content, Needs};
+use super::needs::Needs;
 use super::sources::{self, Source};
 use crate::capabilities;
 use crate::cluster::{Trouble, optional};
@@ -10,6 +10,7 @@ use crate::identity::Driver;
 use crate::parameters::{ENCRYPTED, FS_TYPE, Parameters};
 use crate::refusals::{needed, status};
 use crate::sizes::{self, Range};
+use crate::source_content::Content;
 use crate::{labels, names};
 use isthmus_api::{CreateVolume, IoLimits, Volume, endpoints};
 use isthmus_csi_interface::v1::{
@@ -57,12 +58,12 @@ pub fn create(
         (None, Some(volume)) if sources::has_source(&volume) => {
             return Err(sources::other_source(&name));
         }
-        (None, Some(volume)) if lacks_room(&volume) => {
-            driver.cluster.expand(&name, range.choose()?)?
-        }
         (None, Some(volume)) => volume,
         (None, None) => make(driver, &name, &parameters, range)?,
     };
+    if lacks_room(&volume) {
+        volume = driver.cluster.expand(&name, range.choose()?)?;
+    }
     // A volume with a source has its block size, unless the class names one.
     let usual_block_bytes = source.map_or(4096, |_| volume.block_bytes);
     parameters.block_bytes.get_or_insert(usual_block_bytes);

@@ -1,18 +1,11 @@
-//! What a new volume needs, so that its claim can be used. A claim that can't work is refused before it is bound.
+//! The size and content that make a new volume usable. A claim that can't work is refused before it is bound.
 
 use crate::capabilities::{Access, Use};
 use crate::parameters::{FILE_SYSTEMS, Parameters};
 use crate::sizes::{EXT4_BYTES_MIN, Range, XFS_BYTES_MIN};
-use crate::waiting;
-use isthmus_attach::nbd::allocation::Allocation;
-use isthmus_attach::{luks, nbd};
-use std::io;
-use std::time::Duration;
+use crate::source_content::Content;
+use isthmus_attach::luks;
 use tonic::Status;
-
-const READ_WITHIN: Duration = Duration::from_secs(10);
-const XFS_MAGIC: (usize, &[u8]) = (0, b"XFSB");
-const EXT4_MAGIC: (usize, &[u8]) = (1080, &[0x53, 0xef]);
 
 /// The use that a request announces.
 #[derive(Debug)]
@@ -22,19 +15,6 @@ pub struct Needs {
     file_systems: Vec<&'static str>,
     /// Whether it is a file system that no node will ever format.
     is_read_only: bool,
-}
-
-/// What a volume begins with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Content {
-    /// All of it reads as zeroes.
-    Blank,
-    /// A LUKS header.
-    Encrypted,
-    /// This file system.
-    FileSystem(&'static str),
-    /// Any other data.
-    Other,
 }
 
 impl Needs {
@@ -114,36 +94,4 @@ const ENCRYPTED_CLASS: &str = "use a StorageClass with encrypted: \"true\" and t
 
 fn unusable(source: &str, why: &str, next: &str) -> Status {
     Status::invalid_argument(format!("{source} {why}; {next}"))
-}
-
-impl Content {
-    /// Reads the start of a volume at this NBD server.
-    pub fn read(address: &str, volume: &str) -> io::Result<Content> {
-        let unopened = |error: nbd::OpenError| io::Error::other(error.to_string());
-        // The node may not have heard of a new volume yet.
-        let open = || Ok::<_, io::Error>(nbd::open(address, volume));
-        let is_final =
-            |it: &Result<_, _>| matches!(it, Ok(_) | Err(nbd::OpenError::Unreachable(_)));
-        let (mut link, export) = waiting::until(READ_WITHIN, open, is_final)?.map_err(unopened)?;
-        let mut start = [0; 4096];
-        link.socket().set_read_timeout(Some(READ_WITHIN))?;
-        nbd::read(&mut link, 0, &mut start)?;
-        nbd::leave(&mut link);
-        let has = |(at, magic): (usize, &[u8])| start[at..].starts_with(magic);
-        if has((0, luks::MAGIC)) {
-            return Ok(Content::Encrypted);
-        } else if has(XFS_MAGIC) {
-            return Ok(Content::FileSystem("xfs"));
-        } else if has(EXT4_MAGIC) {
-            return Ok(Content::FileSystem("ext4"));
-        }
-        let (mut allocation, mut at) = (Allocation::open(address, volume).map_err(unopened)?, 0);
-        while at < export.bytes {
-            match allocation.run_at(at)? {
-                run if run.is_zero => at = run.end,
-                _ => return Ok(Content::Other),
-            }
-        }
-        Ok(Content::Blank)
-    }
 }

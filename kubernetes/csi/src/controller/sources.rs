@@ -3,7 +3,7 @@
 //! That takes several steps, and any controller may have to finish them. The label [`labels::SOURCE`] is set last. Until then, the clone's
 //! origin or the restore's job tells whether a volume of that name is the requested one.
 
-use super::needs::{Content, Needs};
+use super::needs::Needs;
 use super::{create, describe};
 use crate::cluster::{Trouble, optional};
 use crate::identity::{Driver, reachable};
@@ -12,10 +12,11 @@ use crate::refusals::needed;
 use crate::sizes::{self, Range};
 use crate::snapshots::id::{MemberId, SnapshotId};
 use crate::snapshots::{self, backups, local};
+use crate::source_content::Content;
 use crate::{labels, names, waiting};
 use isthmus_api::{
-    BackupChoice, ChangePolicy, CloneVolume, DeleteVolumeQuery, Durability, NewVolume,
-    RestoreBackup, RestoredVolume, Volume, WorkOwner, endpoints,
+    BackupChoice, ChangePolicy, CloneVolume, DeleteVolumeQuery, DomainState, Durability, NewVolume,
+    Node, RestoreBackup, RestoredVolume, Volume, WorkOwner, endpoints,
 };
 use isthmus_csi_interface::v1::VolumeContentSource;
 use isthmus_csi_interface::v1::volume_content_source::Type;
@@ -195,6 +196,9 @@ impl Wanted<'_> {
             .ok_or_else(|| self.no_source())?;
         let saved = backup.volume(origin).ok_or_else(|| self.no_source())?;
         self.size_for(saved.bytes, sizes::header_bytes(&saved.labels))?;
+        if let Some(content) = self.driver.refused_backups.get(&backup.id, origin) {
+            self.needs.check(content, &self.source.to_string())?;
+        }
         let policy = |key| saved.policy.get(key).map(String::as_str);
         let replicas = policy("replicas_per_domain").and_then(|it| it.parse().ok());
         self.check_fixed(
@@ -316,18 +320,39 @@ impl Wanted<'_> {
         if !self.needs.depends_on_content() {
             return Ok(());
         }
-        let address = self.driver.own_node().ok().and_then(|it| it.nbd_address);
-        match address.map(|it| Content::read(&reachable(&it), self.name)) {
-            Some(Ok(content)) => self.needs.check(content, &self.source.to_string()),
+        let content = match self.address().map(|it| Content::read(&it, self.name)) {
+            Some(Ok(content)) => content,
             unread => {
                 warn!(
                     volume = self.name,
                     ?unread,
                     "could not check the source's content"
                 );
-                Ok(())
+                return Ok(());
             }
+        };
+        let verdict = self.needs.check(content, &self.source.to_string());
+        if verdict.is_err()
+            && let Source::Snapshot(MemberId { volume, of }) = self.source
+            && let Some(repository) = &of.repository
+            && let Ok(mut found) = backups::find(&self.driver.cluster, &of.name, repository)
+            && let Some(backup) = found.pop()
+        {
+            (self.driver.refused_backups).insert(backup.id, volume.clone(), content);
         }
+        verdict
+    }
+
+    /// An NBD server in an active site, on this machine if possible.
+    fn address(&self) -> Option<String> {
+        let serves = |it: &Node| it.answers && it.domain_state == DomainState::Active;
+        let own = self.driver.own_node_for(serves).ok()?;
+        if serves(&own) {
+            return own.nbd_address.as_deref().map(reachable);
+        }
+        let nodes = self.driver.cluster.nodes().ok()?;
+        let mut serving = nodes.iter().filter(|it| serves(it));
+        serving.find_map(|it| it.plain_nbd_from(&own))
     }
 
     /// Refuses a class that asks for other values of the settings that a volume inherits.

@@ -30,7 +30,8 @@ pub fn find(cluster: &Cluster, name: &str, repository: &str) -> Result<Vec<Backu
         Err(trouble) => return Err(trouble.into()),
     };
     backups.retain(|it| {
-        it.snapshot == name || (name.len() >= ID_PREFIX_MIN && it.id.starts_with(name))
+        let mut ids = it.former_ids.iter().chain([&it.id]);
+        it.snapshot == name || (name.len() >= ID_PREFIX_MIN && ids.any(|it| it.starts_with(name)))
     });
     match backups
         .windows(2)
@@ -140,14 +141,55 @@ pub fn delete(cluster: &Cluster, name: &str, repository: &str) -> Result<(), Sta
     if let Some(snapshot) = pending(cluster, name, repository)? {
         local::release(cluster, &snapshot)?;
     }
+    delete_from(cluster, name, repository, None)
+}
+
+/// Deletes one member of a group's backup. The backup goes with its last one.
+pub fn delete_member(
+    cluster: &Cluster,
+    name: &str,
+    repository: &str,
+    volume: &str,
+) -> Result<(), Status> {
+    let job = cluster.job(&local::owner(&id(name, repository)))?;
+    if let Some(job) = job.filter(|it| it.ended_ms.is_none()) {
+        return Err(Status::aborted(format!(
+            "the group's backup is still being written; wait, or cancel its job: {}",
+            told(&job)
+        )));
+    }
+    // The orchestrator may have stopped asking before the backup was complete.
+    if let Some(snapshot) = pending(cluster, name, repository)? {
+        if find(cluster, name, repository)?.is_empty() {
+            return local::delete_member(cluster, name, volume);
+        }
+        local::release(cluster, &snapshot)?;
+    }
+    delete_from(cluster, name, repository, Some(volume))
+}
+
+fn delete_from(
+    cluster: &Cluster,
+    name: &str,
+    repository: &str,
+    volume: Option<&str>,
+) -> Result<(), Status> {
     let query = BackupQuery {
         repository: Some(repository.to_owned()),
         writer: None,
         reason: String::new(),
     };
-    for backup in find(cluster, name, repository)? {
-        if let Some(begun) = optional(cluster.call(&endpoints::delete_backup(&backup.id, &query)))?
-        {
+    let remaining = || {
+        let mut backups = find(cluster, name, repository)?;
+        backups.retain(|it| volume.is_none_or(|volume| it.volume(volume).is_some()));
+        Ok::<_, Status>(backups)
+    };
+    for backup in remaining()? {
+        let request = match volume {
+            Some(volume) => endpoints::delete_backup_volume(&backup.id, volume, &query),
+            None => endpoints::delete_backup(&backup.id, &query),
+        };
+        if let Some(begun) = optional(cluster.call(&request))? {
             let job = ended(cluster, &begun.job)?;
             if job.state != JobState::Succeeded {
                 return Err(Status::unavailable(format!(
@@ -157,7 +199,12 @@ pub fn delete(cluster: &Cluster, name: &str, repository: &str) -> Result<(), Sta
             }
         }
     }
-    Ok(())
+    match remaining()?.is_empty() {
+        true => Ok(()),
+        false => Err(Status::aborted(format!(
+            "another member of backup {name} was deleted meanwhile; try again"
+        ))),
+    }
 }
 
 /// A job's state, for a message.
@@ -211,6 +258,7 @@ fn found(name: &str, backup: &Backup) -> Found {
         header_bytes: sizes::header_bytes(&volume.labels),
         is_deleted: false,
     };
+    let is_narrowed = !backup.former_ids.is_empty();
     Found {
         id: id(name, &backup.repository),
         kind: if backup.volumes.len() > 1 {
@@ -220,7 +268,8 @@ fn found(name: &str, backup: &Backup) -> Found {
         },
         created_ms: backup.time_ms,
         is_ready: true,
-        is_divisible: false,
+        is_divisible: backup.is_divisible() && (is_narrowed || backup.volumes.len() > 1),
+        is_narrowed,
         volumes: (backup.volumes.iter())
             .map(|it| (it.name.clone(), member(it)))
             .collect(),

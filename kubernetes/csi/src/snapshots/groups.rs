@@ -82,8 +82,9 @@ fn find(driver: &Driver, id: &str, members: &[String]) -> Result<Option<Found>, 
     // Members that were deleted by themselves may still be listed.
     let is_deleted = |id: &&String| {
         let id = MemberId::parse(id).filter(|it| it.of == found.id);
-        id.and_then(|it| found.volumes.get(&it.volume))
-            .is_some_and(|it| it.is_deleted)
+        id.is_some_and(|it| {
+            (found.volumes.get(&it.volume)).map_or(found.is_narrowed, |it| it.is_deleted)
+        })
     };
     if !members.is_empty()
         && actual

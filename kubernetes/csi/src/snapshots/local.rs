@@ -72,7 +72,6 @@ impl Found {
         Found {
             id,
             is_ready: false,
-            is_divisible: false,
             ..self
         }
     }
@@ -99,6 +98,7 @@ fn described(snapshot: &Snapshot, headers: &Headers) -> Found {
         created_ms: snapshot.created_ms,
         is_ready: snapshot.state == SnapshotState::Ready,
         is_divisible,
+        is_narrowed: false,
         volumes: (snapshot.volumes.iter())
             .map(|it| (handle_name(it).to_owned(), member(it)))
             .collect(),
