@@ -97,9 +97,12 @@ impl Points {
 pub fn next_ms(catalog: &Catalog, record: &ProtectionRecord, now_ms: u64) -> Option<u64> {
     let newest = catalog.present_points(record).next_back().map(|it| it.id);
     let theirs = record.heard.as_ref().and_then(|it| it.newest);
+    // Not before the reverse: only its first point can take back a volume that had left, and the operator may still add one.
+    let is_followed = (record.heard.as_ref()).is_some_and(|it| it.standing.role == Role::Receiver);
     // The receiver takes only a higher number than its own.
     let is_behind = |it: PointId| {
         it.number < record.wanted_number
+            || (is_followed && it.number <= record.details.abandoned_number)
             || theirs.is_some_and(|theirs| theirs != it && theirs.number >= it.number)
     };
     match (record.standing.role, newest.filter(|it| !is_behind(*it))) {

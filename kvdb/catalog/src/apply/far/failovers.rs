@@ -325,11 +325,7 @@ impl Catalog {
             .points(&record)
             .any(|it| it.id.number > point.id.number);
         if is_older && has_details {
-            // The peer's newest point holds the rejected content, so a new one must replace it soon.
-            self.edit_protection(name, |it| {
-                it.details.abandoned_number = it.last_number;
-                it.wanted_number = it.last_number.saturating_add(1);
-            });
+            self.edit_protection(name, |it| it.details.abandoned_number = it.last_number);
         }
         self.become_source(name, turn, at_ms)
     }
