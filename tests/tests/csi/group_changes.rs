@@ -112,6 +112,8 @@ fn groups_fail_over_although_the_peer_has_not_heard_of_their_changes() {
     far.kill_at_once(&Node::ALL);
     modify(&here, &old, &["db"]);
     modify(&here, &new, &["cache", "queue", "moved"]);
+    // Until the next cut it is in no protection, and would be a conflict for the operator when this cluster returns.
+    near.until_protection(&new, |it| it.volumes.len() == 3);
     near.kill_at_once(&Node::ALL);
     Node::ALL.into_iter().for_each(|it| far.start_node(it));
 
