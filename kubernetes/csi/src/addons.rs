@@ -4,6 +4,7 @@
 
 mod fence;
 mod groups;
+mod membership;
 mod reclaim;
 mod replication;
 mod roles;

@@ -1,6 +1,6 @@
 //! The replication service: a replicated volume or volume group is a protection. [`super::roles`] promotes, demotes and resyncs it.
 
-use super::{groups, roles};
+use super::{membership, roles};
 use crate::claims::Claim;
 use crate::cluster::{Cluster, Trouble, optional};
 use crate::identity::Driver;
@@ -233,7 +233,7 @@ fn create(
     plan.every_seconds.get_or_insert(USUAL_INTERVAL_SECONDS);
     match subject {
         Subject::Volume(id) => plan.volumes = vec![id.to_owned()],
-        Subject::Group(id) => plan.selector = Some(groups::selector(id)),
+        Subject::Group(id) => plan.selector = Some(membership::selector(id)),
     }
     let wanted = CreateProtection {
         name: subject.protection_name(),
@@ -296,7 +296,7 @@ fn promote(
         request.force,
     )?;
     if let Subject::Group(id) = subject {
-        groups::settle(driver, id)?;
+        membership::settle(driver, id)?;
     }
     Ok(PromoteVolumeResponse {})
 }
@@ -340,10 +340,12 @@ fn info(
     }
     // The caller promotes only once, and this is its only call afterwards.
     if let (Subject::Group(id), Ok(_claim)) = (subject, subject.claim(driver)) {
-        groups::settle(driver, id)?;
+        membership::settle(driver, id)?;
     }
     let unreplicated = match subject {
-        Subject::Group(id) if protection.far_point.is_some() => groups::unreplicated(driver, id)?,
+        Subject::Group(id) if protection.far_point.is_some() => {
+            membership::unreplicated(driver, id)?
+        }
         Subject::Group(_) | Subject::Volume(_) => None,
     };
     // The group is only as fresh as its least protected volume.
