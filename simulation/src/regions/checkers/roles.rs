@@ -10,13 +10,19 @@ use std::collections::BTreeMap;
 
 impl World {
     pub(super) fn check_roles(&mut self, commit: Commit<'_>) {
+        // No node can tell a rollback of all from a power loss. Its effect on a role, also a deleted one, is that of a failover.
+        let [old, new] = [commit.before, commit.after].map(|it| {
+            it.protection(PROTECTION)
+                .ok()
+                .map(|it| (it.id, &it.standing))
+        });
+        self.checkers.may_both_serve |= commit.is_forced()
+            && commit.before.lineage == commit.after.lineage
+            && new.is_some()
+            && old != new;
         let Some([before, after]) = commit.protections() else {
             return;
         };
-        // No node can tell a rollback of all from a power loss. Its effect on a role is that of a failover.
-        self.checkers.may_both_serve |= commit.is_forced()
-            && commit.before.lineage == commit.after.lineage
-            && before.standing != after.standing;
         let (name, heard) = (ENDS[commit.end], after.peer_state());
         let theirs = self
             .protection(1 - commit.end)
