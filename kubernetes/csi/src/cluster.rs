@@ -3,6 +3,7 @@
 //! Everything here blocks, and ends within seconds.
 
 use crate::capabilities::Access;
+use crate::waiting;
 use isthmus_api::client::{
     Answer, Cause, Client, ClientError, Miss, Options, Refusal, Route, is_confirmed,
 };
@@ -14,10 +15,13 @@ use isthmus_api::{
 };
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fmt;
 use std::time::Duration;
 
 const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// How long a read is repeated. A node gives up after a second, which may be too short for kvdb to elect a leader.
+const ELECTION_MAX: Duration = Duration::from_secs(3);
 
 /// Why the cluster did not do what it was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +100,8 @@ impl Cluster {
     /// Succeeds if some node reaches a majority of kvdb's voters now.
     pub fn check_majority(&self) -> Result<(), Trouble> {
         // This answer does not grow with the number of volumes.
-        self.confirmed(&endpoints::list_domain_updates()).map(drop)
+        let answer = (self.client).call(Route::InTurn, &endpoints::list_domain_updates());
+        require_confirmed(answer.map_err(|error| trouble(error, nobody))?).map(drop)
     }
 
     /// All volumes in the order of their names.
@@ -229,22 +234,39 @@ impl Cluster {
 
     /// Makes any request.
     pub fn call<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Trouble> {
-        decode(self.send(request)?)
+        decode(self.send(request, |_| true)?)
     }
 
     /// Makes a request whose answer a majority of kvdb's voters must confirm.
     pub fn confirmed<T: DeserializeOwned>(&self, request: &Request<T>) -> Result<T, Trouble> {
-        match self.send(request)? {
-            answer if is_confirmed(&answer.json) => decode(answer),
-            _ => Err(Trouble::Unavailable(
-                "no node reaches a majority of kvdb's voters; see domain-ctl status".to_owned(),
-            )),
-        }
+        require_confirmed(self.send(request, |it| is_confirmed(&it.json))?)
     }
 
-    fn send<T>(&self, request: &Request<T>) -> Result<Answer<T>, Trouble> {
-        let answer = self.client.call(Route::InTurn, request);
+    /// Repeats a read during an election, until its answer `suffices`.
+    fn send<T>(
+        &self,
+        request: &Request<T>,
+        suffices: impl Fn(&Answer<T>) -> bool,
+    ) -> Result<Answer<T>, Trouble> {
+        let ask = || Ok::<_, Infallible>(self.client.call(Route::InTurn, request));
+        let Ok(answer) = waiting::until(ELECTION_MAX, ask, |answer| match answer {
+            _ if request.method != "GET" => true,
+            Ok(answer) => suffices(answer),
+            Err(ClientError::Refused(_)) => true,
+            Err(ClientError::Nobody(misses)) => {
+                !misses.iter().any(|it| matches!(it.cause, Cause::Unable(_)))
+            }
+        });
         answer.map_err(|error| trouble(error, nobody))
+    }
+}
+
+fn require_confirmed<T: DeserializeOwned>(answer: Answer<T>) -> Result<T, Trouble> {
+    match is_confirmed(&answer.json) {
+        true => decode(answer),
+        false => Err(Trouble::Unavailable(
+            "no node reaches a majority of kvdb's voters; see domain-ctl status".to_owned(),
+        )),
     }
 }
 

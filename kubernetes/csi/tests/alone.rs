@@ -135,8 +135,8 @@ fn wanted() -> CreateVolumeRequest {
     }
 }
 
-/// An admin API that knows no volume and makes none, for this reason. Its address.
-fn api_that_refuses_volumes(reason: &'static str) -> String {
+/// Starts an admin API that gives a status and a body for each request's head. Returns its address.
+fn api(mut answer: impl FnMut(&[u8]) -> (u16, &'static str) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
@@ -144,16 +144,7 @@ fn api_that_refuses_volumes(reason: &'static str) -> String {
             let mut stream = stream.unwrap();
             let mut head = [0; 4096];
             let read = stream.read(&mut head).unwrap();
-            let refusal = format!("{{\"error\":\"no\",\"reason\":\"{reason}\",\"next\":\"\"}}");
-            let (status, text) = match &head[..read] {
-                it if it.starts_with(b"GET /v1/labels") => (200, r#"{"values":{}}"#),
-                it if it.starts_with(b"GET /v1/deletedvolumes") => (
-                    200,
-                    r#"{"items":[],"observed":{"at_ms":0,"confirmed":true}}"#,
-                ),
-                it if it.starts_with(b"POST") => (409, &*refusal),
-                _ => (404, &*refusal),
-            };
+            let (status, text) = answer(&head[..read]);
             let length = text.len();
             // Who has asked may have gone.
             let _ = write!(
@@ -166,8 +157,42 @@ fn api_that_refuses_volumes(reason: &'static str) -> String {
 }
 
 #[test]
+fn a_call_outlasts_an_election_but_not_a_lost_majority() {
+    let no_majority = (503, r#"{"error":"no majority"}"#);
+    let unconfirmed = (200, r#"{"observed":{"at_ms":0,"confirmed":false}}"#);
+    for failure in [no_majority, unconfirmed] {
+        for (mut failures, code) in [(1, Code::Ok), (usize::MAX, Code::Unavailable)] {
+            let api = api(move |head| {
+                if head.starts_with(b"GET /v1/volumes/") && failures > 0 {
+                    failures -= 1;
+                    return failure;
+                }
+                (404, r#"{"error":"volume pvc-1 not found"}"#)
+            });
+            let driver = Driver::start_over(&api, &[]);
+            let request = ControllerUnpublishVolumeRequest {
+                volume_id: "pvc-1".to_owned(),
+                ..Default::default()
+            };
+            let found = driver.code(driver.controller().controller_unpublish_volume(request));
+            assert_eq!(found, code, "{failure:?}");
+        }
+    }
+}
+
+#[test]
 fn a_volume_that_the_cluster_does_not_make_now_is_a_failed_precondition_with_its_reason() {
-    let api = api_that_refuses_volumes("the link between them is too slow for new volumes");
+    let refusal =
+        r#"{"error":"no","reason":"the link between them is too slow for new volumes","next":""}"#;
+    let api = api(move |head| match head {
+        it if it.starts_with(b"GET /v1/labels") => (200, r#"{"values":{}}"#),
+        it if it.starts_with(b"GET /v1/deletedvolumes") => (
+            200,
+            r#"{"items":[],"observed":{"at_ms":0,"confirmed":true}}"#,
+        ),
+        it if it.starts_with(b"POST") => (409, refusal),
+        _ => (404, refusal),
+    });
     let driver = Driver::start_over(&api, &[]);
     let refused = driver.run(driver.controller().create_volume(wanted()));
     let refused = refused.unwrap_err();
