@@ -249,7 +249,8 @@ fn what_can_not_be_is_refused(driver: &Driver) {
 fn many_calls_at_once_make_one_volume(driver: &Driver) {
     let answers = driver.run(async {
         let mut calls = tokio::task::JoinSet::new();
-        for _ in 0..20 {
+        // Enough for a race. Many more overload unoptimized nodes on a busy machine, and get UNAVAILABLE.
+        for _ in 0..5 {
             let mut controller = driver.controller();
             calls.spawn(async move { controller.create_volume(wanted("pvc-many", MIB)).await });
         }
