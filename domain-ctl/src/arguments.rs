@@ -20,7 +20,7 @@ mod upgrade;
 mod upkeep;
 mod volumes;
 
-pub use access::{ContextAction, CreateCertificate, CreateToken, Login, Revoke};
+pub use access::{ContextAction, CreateCertificate, CreateJoinToken, CreateToken, Login, Revoke};
 pub use deletion::{Deletion, Names};
 pub use drill::Drill;
 pub use flatten::Flatten;

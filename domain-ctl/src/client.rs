@@ -118,6 +118,14 @@ impl Client {
         })
     }
 
+    /// The cluster's authority as PEM, from the node that answered last.
+    pub fn authority(&self) -> Result<String, Failure> {
+        let text = self
+            .cluster
+            .text_at_last(&isthmus_api::endpoints::get_authority().path);
+        text.map_err(|error| failure(&error))
+    }
+
     /// The cluster's client, for requests with streams. Pass their errors to [`failure`].
     pub fn for_streams(&self) -> &client::Client {
         &self.cluster

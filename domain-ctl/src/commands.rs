@@ -262,6 +262,9 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             what: Create::Token(wanted),
         } => credentials::create_token(&client, wanted),
         Command::Create {
+            what: Create::JoinToken(wanted),
+        } => credentials::create_join_token(&client, wanted),
+        Command::Create {
             what: Create::Certificate(wanted),
         } => client_certificate::create(&client, &wanted),
         Command::Create {

@@ -254,7 +254,10 @@ impl<R: Runtime> Shared<R> {
             reply => return Ok(reply),
         };
         let mut asked = vec![self.config.node];
-        let others: Vec<NodeId> = self.others();
+        let mut others: Vec<NodeId> = self.others();
+        if self.catalog().cluster_id == 0 {
+            others.extend(self.peers.connected());
+        }
         for (node, may_forward) in leader
             .into_iter()
             .map(|leader| (leader, false))

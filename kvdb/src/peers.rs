@@ -15,6 +15,11 @@ pub trait Peers: Send + Sync + 'static {
     /// Sends `request` to the node and waits for its answer, at most for `within`. Requests and answers have at most
     /// [`CALL_BYTES_MAX`] bytes. An error says nothing about whether the peer has acted.
     fn call(&self, to: NodeId, request: Bytes, within: Duration) -> PeerAnswer<'_>;
+
+    /// The nodes that can be called now. A node with an empty store asks these too, since its configuration may name none of them.
+    fn connected(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
 }
 
 /// Bytes of a request or an answer at most.

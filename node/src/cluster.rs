@@ -13,7 +13,8 @@ use isthmus_advice::observation::{Observation, Observations};
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::telemetry::NodeTelemetry;
 use isthmus_api::{
-    CertificateFiles, Diagnostics, KvdbView, LatencySeries, LinkAction, ScrubOutcome,
+    CertificateFiles, Diagnostics, KvdbView, LatencySeries, LinkAction, NodeMembership,
+    ScrubOutcome,
 };
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, Request, RequestId};
 use isthmus_engine::{NodeId, VolumeId};
@@ -50,6 +51,7 @@ pub struct Cluster {
     metrics: Arc<Metrics>,
     diagnostics: Arc<Collector>,
     keep_deleted: Duration,
+    shared_settings: String,
     /// What each said last, without its replicas.
     last: Mutex<Observations>,
 }
@@ -60,14 +62,15 @@ impl Cluster {
         own: Arc<OwnState>,
         metrics: Arc<Metrics>,
         diagnostics: Arc<Collector>,
-        keep_deleted: Duration,
+        config: &isthmus_config::Config,
     ) -> Cluster {
         diagnostics.include(&metrics);
         Cluster {
             own,
             metrics,
             diagnostics,
-            keep_deleted,
+            keep_deleted: config.deletion.keep(),
+            shared_settings: crate::setup::settings::shared(config),
             last: Mutex::new(Observations::new()),
         }
     }
@@ -255,6 +258,21 @@ impl ClusterAccess for Cluster {
         call: RepositoryCall,
     ) -> Option<RepositoryReply> {
         repositories::calls::ask(&self.own.workers, node, call).await
+    }
+
+    fn shared_settings(&self) -> String {
+        self.shared_settings.clone()
+    }
+
+    fn membership(&self) -> NodeMembership {
+        let own = &self.own;
+        if own.removals.problem().is_some() {
+            NodeMembership::Removed
+        } else if crate::store::knows_this_start(&own.kvdb.catalog(), &own.store) {
+            NodeMembership::Member
+        } else {
+            NodeMembership::Starting
+        }
     }
 
     fn certificate_files(&self) -> Option<CertificateFiles> {

@@ -18,11 +18,12 @@
 //! * Nodes of two clusters with one id have no session with each other (`origin`; the transport's greeting says it).
 //!
 //! Reading order: [`origin`] (which cluster), [`question`] (what nodes say to each other), [`plan`] (what is next; pure), [`answer`] (what is
-//! promised to whom; pure), [`record`] (what a store remembers), [`meeting`] (acts).
+//! promised to whom; pure), [`record`] (what a store remembers), [`permission`] (to found alone), [`meeting`] (acts).
 
 pub mod answer;
 pub mod meeting;
 pub mod origin;
+pub mod permission;
 pub mod plan;
 pub mod question;
 pub mod record;

@@ -34,6 +34,7 @@ mod neighbours;
 mod new_node;
 mod own_state;
 mod parts;
+mod pod;
 mod prerequisites;
 mod quickstart;
 mod renewal;
@@ -85,7 +86,13 @@ enum Command {
         /// Form a new cluster without waiting for this node; may be repeated. Ignored if a cluster already exists
         #[arg(long, value_name = "NODE")]
         form_without: Vec<String>,
+        #[command(flatten)]
+        pod: pod::PodFlags,
     },
+    /// Found a cluster with this machine as its first node; others join with tokens
+    Init(Box<setup::init::Init>),
+    /// Add this machine to a cluster, with a token from domain-ctl create join-token
+    Join(Box<setup::join::Join>),
     /// Run a trial cluster on this machine: two data nodes and a witness
     Quickstart(quickstart::Options),
     /// Make a volume a block device of this machine, and print its path
@@ -153,6 +160,9 @@ enum ConfigCommand {
     NewNode(Box<new_node::NewNode>),
     /// Add and start a node for another disk of this machine
     AddDisk(setup::add_disk::AddDisk),
+    /// Rewrite a node's file with another address or other settings; run by the Helm chart
+    #[command(hide = true)]
+    Adapt(setup::settings::Adapt),
     /// Renew a node's certificate by hand, keeping its key and its names
     #[command(
         after_help = "Example:\n  isthmusd config renew /etc/isthmus/b1.toml\nRun it where ca-key.pem is next to the authority's certificate."
@@ -185,6 +195,7 @@ fn act(arguments: Arguments) -> anyhow::Result<ExitCode> {
         Command::Run {
             config,
             form_without,
+            pod,
         } => {
             let config = isthmus_config::Config::load(&or_installed(config)?)?;
             let flusher = io_flusher::enable();
@@ -194,8 +205,13 @@ fn act(arguments: Arguments) -> anyhow::Result<ExitCode> {
             }
             config_check::warn(&config);
             isthmus_disk::modes::make_new_files_private();
-            run::run(config, &form_without)
+            run::run(config, &form_without, &pod)
         }
+        Command::Init(wanted) => setup::init::init(&wanted),
+        Command::Join(wanted) => setup::join::join(&wanted),
+        Command::Config {
+            command: ConfigCommand::Adapt(wanted),
+        } => setup::settings::adapt(&wanted),
         Command::Quickstart(options) => quickstart::run(&options, arguments.log_format),
         Command::Attach(wanted) => attach::attach(&wanted, arguments.log_format),
         Command::Detach(wanted) => attach::detach(&wanted),

@@ -25,6 +25,7 @@ use crate::metrics::{Metrics, listener};
 use crate::neighbours::Neighbours;
 use crate::own_state::OwnState;
 use crate::parts::{self, Parts, revival};
+use crate::pod::PodFlags;
 use crate::rollback::{Lookout, Sequel};
 use crate::sampling;
 use crate::store::open_disk;
@@ -67,8 +68,11 @@ use tokio::signal::unix::{SignalKind, signal};
 ///
 /// # Errors
 /// One line for the operator.
-pub fn run(config: Config, form_without: &[String]) -> anyhow::Result<()> {
-    let plan = Plan::new(&config, form_without)?;
+pub fn run(config: Config, form_without: &[String], pod: &PodFlags) -> anyhow::Result<()> {
+    let mut plan = Plan::new(&config, form_without)?;
+    if crate::founding::permission::is_held(&config) {
+        plan.allow_alone();
+    }
     let missing = prerequisites::missing(&config);
     anyhow::ensure!(missing.is_empty(), "{}", missing.join("; "));
     parts::end_at_a_panic();
@@ -76,16 +80,16 @@ pub fn run(config: Config, form_without: &[String]) -> anyhow::Result<()> {
     memory::spare_address_space();
     Needs::of(&config).check_start()?;
     memory::keep_freed_buffers(threads::needed());
-    run_alone(&config, plan).map_err(|error| with_shortages(&config, error))
+    run_alone(&config, plan, pod).map_err(|error| with_shortages(&config, error))
 }
 
-fn run_alone(config: &Config, plan: Plan) -> anyhow::Result<()> {
+fn run_alone(config: &Config, plan: Plan, pod: &PodFlags) -> anyhow::Result<()> {
     // From here on: whoever uses the directory is alone with it.
     let _lock =
         DirectoryLock::acquire(&config.data_dir).map_err(|error| anyhow::anyhow!("{error}"))?;
     let store = store::start(&config.data_dir, config.cluster.id.0, config.node_id())?;
     let runtime = threads::runtime(Builder::new_multi_thread().worker_threads(threads::workers()))?;
-    match runtime.block_on(live(config, store, plan))? {
+    match runtime.block_on(live(config, store, plan, pod))? {
         End::Stopped => Ok(()),
         End::Revives => {
             drop(runtime);
@@ -131,7 +135,12 @@ fn with_shortages(config: &Config, error: anyhow::Error) -> anyhow::Error {
     })
 }
 
-async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<End> {
+async fn live(
+    config: &Config,
+    mut store: Store,
+    plan: Plan,
+    pod: &PodFlags,
+) -> anyhow::Result<End> {
     let (mut terminate, mut interrupt) = (
         signal(SignalKind::terminate())?,
         signal(SignalKind::interrupt())?,
@@ -255,12 +264,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     let metrics = start_metrics(config, &own, noted, &mut parts).await?;
     tracing::info!(node = config.node, incarnation = %store.incarnation, starts = starts_counted(store.starts), "node is up");
 
-    let cluster: Arc<dyn ClusterAccess> = Arc::new(Cluster::new(
-        Arc::clone(&own),
-        metrics,
-        diagnostics,
-        config.deletion.keep(),
-    ));
+    let cluster: Arc<dyn ClusterAccess> =
+        Arc::new(Cluster::new(Arc::clone(&own), metrics, diagnostics, config));
     parts.run(
         "the workers of backups and far copies",
         isthmusd_workers::supervisor::run(
@@ -296,7 +301,8 @@ async fn live(config: &Config, mut store: Store, plan: Plan) -> anyhow::Result<E
     );
 
     let ended = tokio::select! {
-        _ = terminate.recv() => Ok(End::Stopped),
+        () = pod.terminated(&mut terminate) => Ok(End::Stopped),
+        removed = pod.removed(&own.removals) => Err(removed),
         _ = interrupt.recv() => Ok(End::Stopped),
         change = generation.changed() => Ok(End::Changes(store, change)),
         sequel = lookout.watch() => sequel.map(|sequel| End::WentBack(store, sequel)),

@@ -25,6 +25,7 @@ mod importing;
 mod installing;
 mod intake;
 mod jobs;
+mod joining;
 mod kubectl;
 mod late_writes;
 mod libvirt;

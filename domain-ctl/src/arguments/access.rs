@@ -1,8 +1,10 @@
 //! Tokens, client certificates, logging in, and contexts.
 
 use clap::{ArgGroup, Args, Subcommand};
-use isthmus_api::{AccessRole, CreateCredential};
+use isthmus_api::{AccessRole, CreateCredential, NodeRole};
 use std::path::PathBuf;
+
+pub(super) use isthmus_api::client::https_url;
 
 /// `create token`.
 #[derive(Debug, Args)]
@@ -17,6 +19,34 @@ pub struct CreateToken {
     pub role: AccessRole,
     /// How long it is valid, e.g. 12h or 90d
     #[arg(long, value_name = "DURATION", value_parser = lifetime_seconds, default_value = "90d")]
+    pub expires: u64,
+    /// Accept it only from this network or address; can be repeated
+    #[arg(long, value_name = "CIDR", value_delimiter = ',')]
+    pub from_network: Vec<String>,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
+/// `create join-token`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Examples:\n  domain-ctl create join-token --site site-b --role data --uses 2 > site-b.token\n  domain-ctl create join-token --site witness --role witness > witness.token\nUse it with isthmusd join, or as the chart's nodes.join.token. `get credentials` lists it, and `revoke NAME` ends it."
+)]
+pub struct CreateJoinToken {
+    /// Its name, as shown in the audit trail [default: join-ROLE-SITE]
+    pub name: Option<String>,
+    /// The site of the new nodes
+    #[arg(long, visible_alias = "domain")]
+    pub site: String,
+    /// Their role: data, witness or diskless. A data node gets the key of the cluster's authority
+    #[arg(long, value_parser = node_role)]
+    pub role: NodeRole,
+    /// How many nodes may join [default: 1; for diskless nodes, any number]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=256))]
+    pub uses: Option<u32>,
+    /// How long it is valid, e.g. 1h or 7d
+    #[arg(long, value_name = "DURATION", value_parser = lifetime_seconds, default_value = "24h")]
     pub expires: u64,
     /// Accept it only from this network or address; can be repeated
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
@@ -126,30 +156,18 @@ pub enum ContextAction {
     },
 }
 
+fn node_role(text: &str) -> Result<NodeRole, &'static str> {
+    let mut roles = [NodeRole::Data, NodeRole::Witness, NodeRole::Diskless].into_iter();
+    roles
+        .find(|it| it.as_str() == text)
+        .ok_or("use data, witness or diskless")
+}
+
 /// How long a credential lasts.
 pub(super) fn lifetime_seconds(text: &str) -> Result<u64, String> {
     isthmus_notation::duration::seconds(text)
         .filter(|it| (1..=CreateCredential::LIFETIME_SECONDS_MAX).contains(it))
         .ok_or_else(|| "use a duration from 1s to 3650d, e.g. 12h or 90d".to_owned())
-}
-
-pub(super) fn https_url(text: &str) -> Result<String, &'static str> {
-    if text.starts_with("http://") {
-        return Err("a token is never sent over plain HTTP: use https://HOST:9443");
-    }
-    let host = text
-        .strip_prefix("https://")
-        .unwrap_or(text)
-        .trim_end_matches('/');
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || ".-_:[]".contains(it);
-    if host.is_empty() || !host.chars().all(is_plain) {
-        return Err("use https://HOST:PORT");
-    }
-    let has_port = host.contains(':') && !host.ends_with(']');
-    Ok(format!(
-        "https://{host}{}",
-        if has_port { "" } else { ":9443" }
-    ))
 }
 
 fn fingerprint(text: &str) -> Result<String, &'static str> {

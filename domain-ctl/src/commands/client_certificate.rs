@@ -140,6 +140,7 @@ fn register(
     lifetime_seconds: u64,
 ) -> Result<Credential, Failure> {
     let request = CreateCredential {
+        join: None,
         name: wanted.name.clone(),
         kind: CredentialKind::Certificate,
         sha256,

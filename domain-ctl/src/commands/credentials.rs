@@ -1,30 +1,29 @@
 //! Creating tokens; listing and revoking credentials.
 
-use crate::arguments::{CreateToken, Revoke, Selection};
+use crate::arguments::{CreateJoinToken, CreateToken, Revoke, Selection};
 use crate::client::Client;
 use crate::commands::{NOTHING_FOUND, select};
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
 use isthmus_api::credentials::{new_token, sha256};
 use isthmus_api::{
-    ApiError, CreateCredential, Credential, CredentialKind, Identity, RevokeQuery, endpoints,
+    ApiError, CreateCredential, Credential, CredentialKind, Identity, JoinRights, JoinToken,
+    NodeRole, RevokeQuery, endpoints,
 };
 use serde::Serialize;
 
+#[derive(Serialize)]
+struct Created {
+    token: String,
+    #[serde(flatten)]
+    credential: Credential,
+}
+
 /// `create token`. The cluster gets only its digest.
 pub fn create_token(client: &Client, wanted: CreateToken) -> Result<(), Failure> {
-    #[derive(Serialize)]
-    struct Created {
-        token: String,
-        #[serde(flatten)]
-        credential: Credential,
-    }
-    let token = new_token().ok_or_else(|| {
-        Failure::Refused(ApiError::new(
-            "can't get random numbers from the operating system",
-        ))
-    })?;
+    let token = new_token().ok_or_else(no_randomness)?;
     let request = CreateCredential {
+        join: None,
         name: wanted.name,
         kind: CredentialKind::Token,
         sha256: sha256(token.as_bytes()),
@@ -42,6 +41,44 @@ pub fn create_token(client: &Client, wanted: CreateToken) -> Result<(), Failure>
         wanted.role,
         timestamp::to_the_second(credential.expires_ms)
     ));
+    output::print(&Created { token, credential }, |it| {
+        format!("{}\n", it.token)
+    })
+}
+
+/// `create join-token`.
+pub fn create_join_token(client: &Client, wanted: CreateJoinToken) -> Result<(), Failure> {
+    let (role, site) = (wanted.role, wanted.site);
+    let name = wanted
+        .name
+        .unwrap_or_else(|| format!("{:.63}", format!("join-{}-{site}", role.as_str())));
+    let uses_left = wanted.uses.or((role != NodeRole::Diskless).then_some(1));
+    let rights = JoinRights {
+        site,
+        role,
+        uses_left,
+    };
+    let (cluster_id, authority) = (
+        client.call(&endpoints::whoami())?.cluster_id,
+        client.authority()?,
+    );
+    let (token, mut request) =
+        JoinToken::new(cluster_id, authority, name, rights.clone(), wanted.expires)
+            .ok_or_else(no_randomness)?;
+    (request.networks, request.reason) = (wanted.from_network, wanted.reason);
+    let credential = client.call(&endpoints::create_credential(&request))?;
+    output::complain(&format!(
+        "Created token {} ({}) to {}, valid until {}. It is shown only once.{}",
+        credential.id,
+        credential.name,
+        joins(&rights),
+        timestamp::to_the_second(credential.expires_ms),
+        match role {
+            NodeRole::Data => " Its holder gets the key of the cluster's authority.",
+            NodeRole::Witness | NodeRole::Diskless => "",
+        }
+    ));
+    let token = token.encode();
     output::print(&Created { token, credential }, |it| {
         format!("{}\n", it.token)
     })
@@ -105,9 +142,9 @@ fn row(credential: &Credential) -> Vec<String> {
         credential.name.clone(),
         credential.id.clone(),
         credential.kind.to_string(),
-        credential
-            .role
-            .map_or_else(|| "-".to_owned(), |it| it.to_string()),
+        (credential.role.map(|it| it.to_string()))
+            .or(credential.join.as_ref().map(joins))
+            .unwrap_or_else(|| "-".to_owned()),
         listed(&credential.volumes, "-"),
         listed(&credential.networks, "any"),
         match credential.renewal {
@@ -116,4 +153,19 @@ fn row(credential: &Credential) -> Vec<String> {
         },
         timestamp::to_the_second(credential.expires_ms),
     ]
+}
+
+fn joins(rights: &JoinRights) -> String {
+    let (role, site) = (rights.role.as_str(), &rights.site);
+    match rights.uses_left {
+        None => format!("add {role} nodes at {site}"),
+        Some(1) => format!("add 1 {role} node at {site}"),
+        Some(uses) => format!("add {uses} {role} nodes at {site}"),
+    }
+}
+
+fn no_randomness() -> Failure {
+    Failure::Refused(ApiError::new(
+        "can't get random numbers from the operating system",
+    ))
 }

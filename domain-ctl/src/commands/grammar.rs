@@ -553,6 +553,8 @@ pub enum Create {
     Snapshot(CreateSnapshot),
     /// A token for the admin API over HTTPS; prints it once
     Token(CreateToken),
+    /// A token with which machines join the cluster as nodes; prints it once
+    JoinToken(crate::arguments::CreateJoinToken),
     /// A client certificate, for NBD over TLS or the admin API
     Certificate(CreateCertificate),
     /// A schedule that takes snapshots or backups at set times, and deletes the old ones

@@ -5,7 +5,7 @@
 //! `nodes` (start of a store), `lives` and `marks` (stores that went back), `losses` (members that lost their caches), `volumes` (create, expand, delete), `replicas` (which nodes hold one), `configuration` (primary and in-sync set), `places` (where a volume
 //! is used, and is moved to), `attachments` (who has it as a block device), `ownership` (take-overs and hand-overs), `domains` (activate, deactivate), `failovers` (their reports), `generations` (going on without quorum), `saved` and `adoption` (what it keeps), `levels`
 //! (what all nodes know), `fencing` (a node that is off by an operator's word), `sets`, the rules by which replicas leave a
-//! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `repositories`, `far`, `jobs`, `upkeep`, `capacity`, `access` (credentials, the authority), and `audit`.
+//! volume's sets, `snapshots`, `holds`, `clones`, `restores`, `half_restores`, `schedules`, `repositories`, `far`, `jobs`, `upkeep`, `stop_permits`, `capacity`, `access` (credentials, the authority), `joining`, and `audit`.
 
 mod access;
 mod adoption;
@@ -27,6 +27,7 @@ mod half_restores;
 mod holds;
 mod io_limits;
 mod jobs;
+mod joining;
 mod labels;
 mod levels;
 mod lives;
@@ -45,6 +46,7 @@ mod saved;
 mod schedules;
 mod sets;
 mod snapshots;
+mod stop_permits;
 mod upkeep;
 mod volumes;
 
@@ -171,6 +173,7 @@ impl Catalog {
             Command::Far(command) => self.on_far(command, &request.cause),
             Command::Upkeep(command) => self.on_upkeep(command, &request.cause),
             Command::Owned(owner, command) => self.on_owned(owner, command, &request.cause),
+            Command::Joining(command) => self.on_joining(command, at_ms),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }

@@ -5,6 +5,7 @@ mod cluster;
 mod domain;
 mod far;
 mod job;
+mod joining;
 mod node;
 mod owned;
 mod replica;
@@ -19,6 +20,7 @@ pub use cluster::ClusterCommand;
 pub use domain::{DomainCommand, Newest, UpdateEnd};
 pub use far::{FarCommand, PeerCommand, ProtectionCommand};
 pub use job::{IntakeStep, JobCommand, MoveStep};
+pub use joining::{JoinCommand, Joiner};
 pub use node::{NodeCommand, Start};
 pub use owned::OwnedCommand;
 pub use replica::{ReplicaCommand, Sighting};
@@ -84,6 +86,8 @@ pub enum Command {
     Upkeep(Box<UpkeepCommand>),
     /// Begins a job or places a hold, and records its owner.
     Owned(Box<WorkOwner>, OwnedCommand),
+    /// About a join token.
+    Joining(Box<JoinCommand>),
     /// Changes nothing; proves that the asker reaches the leader.
     Nothing,
 }
@@ -91,6 +95,12 @@ pub enum Command {
 impl From<UpkeepCommand> for Command {
     fn from(command: UpkeepCommand) -> Command {
         Command::Upkeep(Box::new(command))
+    }
+}
+
+impl From<JoinCommand> for Command {
+    fn from(command: JoinCommand) -> Command {
+        Command::Joining(Box::new(command))
     }
 }
 

@@ -36,6 +36,8 @@ impl Catalog {
             far: _,
             upkeep: _,
             unprotected: _,
+            stop_permits: _,
+            joining: _,
             jobs,
             cluster_name: _,
             revision: _,

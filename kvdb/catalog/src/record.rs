@@ -1,6 +1,6 @@
 //! What kvdb keeps, by what it is about: `cluster` (the [`Catalog`] itself), `domain`, `node`, `volume` (found through `volumes`),
 //! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `restore`, `schedule`, `repository`, `peer`, `protection` and `standing` (far copies), `job` (found through `jobs`),
-//! `access` (who may reach the cluster), and the `audit` trail.
+//! `access` (who may reach the cluster), `joining` (who may add nodes), and the `audit` trail.
 //!
 //! A fact about a node or a volume is a field of its record, and goes with it. Only the codec knows which version added it.
 
@@ -13,6 +13,7 @@ mod identity;
 mod intake;
 mod job;
 mod jobs;
+mod joining;
 mod node;
 mod ownership;
 mod peer;
@@ -53,6 +54,7 @@ pub use job::{
     Purpose, RebalancePlan, Switch,
 };
 pub use jobs::Jobs;
+pub use joining::{JoinRights, Joining};
 pub use node::{BootId, Finding, LockId, NodeEntry, NodeRecord, Renewal, Rollback, starts_counted};
 pub use ownership::{Owner, Ownership};
 pub use peer::{Contact, Far, Invitation, Pairing, PeerChange, PeerLimit, PeerRecord};

@@ -18,6 +18,7 @@ mod half_restores;
 mod holds;
 mod intakes;
 mod jobs;
+mod joining;
 mod levels;
 mod losses;
 mod nodes;
@@ -27,6 +28,7 @@ mod properties;
 mod replicas;
 mod saved;
 mod snapshots;
+mod stop_permits;
 mod voters;
 
 use crate::{

@@ -90,6 +90,16 @@ pub trait ClusterAccess: Send + Sync + 'static {
         None
     }
 
+    /// This node's configuration tables that all nodes should share, as TOML.
+    fn shared_settings(&self) -> String {
+        String::new()
+    }
+
+    /// Whether this node belongs to the cluster.
+    fn membership(&self) -> isthmus_api::NodeMembership {
+        isthmus_api::NodeMembership::Member
+    }
+
     /// This node's workers, which answer peers and call them.
     fn workers(&self) -> Option<&Arc<Node>> {
         None

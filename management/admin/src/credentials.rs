@@ -9,11 +9,12 @@ use crate::{gather, tokens};
 use axum::http::StatusCode;
 use ipnet::IpNet;
 use isthmus_advice::facts::Facts;
+use isthmus_advice::joining;
 use isthmus_api::{
     AccessRole, ApiError, CreateCredential, Credential, CredentialKind, CredentialList,
-    CredentialState, endpoints,
+    CredentialState, JoinRights, endpoints,
 };
-use isthmus_catalog::{self as stored, AccessCommand, Command, Fingerprint, Level};
+use isthmus_catalog::{self as stored, AccessCommand, Command, Fingerprint, JoinCommand, Level};
 use isthmusd_data_path::clock::corrected_ms;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -39,13 +40,22 @@ impl Handler for endpoints::create_credential {
             ));
         }
         let now_ms = corrected_ms().max(catalog.access.agreed_ms);
-        let credential = Box::new(record(self.body, now_ms)?);
-        let created = shown(fingerprint, &credential, now_ms);
-        let command = AccessCommand::Admit {
-            fingerprint,
-            credential,
+        let join = self.body.join.clone();
+        let credential = record(self.body, now_ms)?;
+        let created = shown(fingerprint, &credential, join.clone(), now_ms);
+        let command = match &join {
+            None => Command::Access(AccessCommand::Admit {
+                fingerprint,
+                credential: Box::new(credential),
+            }),
+            Some(rights) => JoinCommand::Invite(
+                fingerprint,
+                credential,
+                joining::stored_rights(&catalog, rights)?,
+            )
+            .into(),
         };
-        propose(&api, call.id, cause, Command::Access(command)).await?;
+        propose(&api, call.id, cause, command).await?;
         Ok(created)
     }
 }
@@ -105,7 +115,10 @@ fn record(wanted: CreateCredential, now_ms: u64) -> Result<stored::Credential, H
             "only a certificate can open volumes",
         ));
     }
-    if wanted.role.is_none() && wanted.volumes.is_empty() {
+    if wanted.join.is_some() && wanted.kind != CredentialKind::Token {
+        return Err(HttpError::field("join", "only a token can add nodes"));
+    }
+    if wanted.role.is_none() && wanted.volumes.is_empty() && wanted.join.is_none() {
         return Err(HttpError::field(
             "role",
             "without a role or volumes, it would allow nothing",
@@ -144,7 +157,10 @@ fn listed(facts: &Facts) -> CredentialList {
     let access = &facts.catalog.access;
     let now_ms = corrected_ms().max(access.agreed_ms);
     let all = access.credentials.iter();
-    let mut items: Vec<_> = all.map(|(id, it)| shown(*id, it, now_ms)).collect();
+    let rights = |id| joining::shown_rights(&facts.catalog, facts.catalog.joining.tokens.get(id)?);
+    let mut items: Vec<_> = all
+        .map(|(id, it)| shown(*id, it, rights(id), now_ms))
+        .collect();
     let tokens = tokens::valid(access, now_ms / 1000, usize::MAX).into_iter();
     let certificates = warnings::clients(access, now_ms / 1000).into_iter();
     let mut renewals = BTreeMap::from_iter(tokens.filter_map(|it| Some((it.id, it.warning?.1))));
@@ -163,8 +179,14 @@ fn listed(facts: &Facts) -> CredentialList {
     }
 }
 
-fn shown(id: Fingerprint, record: &stored::Credential, now_ms: u64) -> Credential {
+fn shown(
+    id: Fingerprint,
+    record: &stored::Credential,
+    join: Option<JoinRights>,
+    now_ms: u64,
+) -> Credential {
     Credential {
+        join,
         name: record.holder.clone(),
         id: id.to_string(),
         kind: match record.kind {

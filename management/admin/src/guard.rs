@@ -24,7 +24,8 @@ use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::Response;
 use holders::Holders;
-use isthmus_api::{AccessRole, ApiError};
+use isthmus_api::endpoint::Endpoint;
+use isthmus_api::{AccessRole, ApiError, endpoints};
 use local_users::LocalUsers;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -73,6 +74,13 @@ pub async fn admit(
         browser::check_host(&head.headers)?;
     }
     connection.end_when(None);
+    if head.uri.path() == endpoints::join_cluster::PATH && roles::is_for_peers(&head) {
+        let found = guard.holders.identify_joiner(&head, &connection).await;
+        connection.set_trusted(found.is_ok());
+        let token = found.map_err(|refused| guard.refuse(&head, &connection, refused))?;
+        head.extensions.insert(token);
+        return Ok(next.run(Request::from_parts(head, body)).await);
+    }
     if roles::is_for_peers(&head) {
         let found = guard.holders.identify_peer(&head, &connection).await;
         connection.set_trusted(found.is_ok());

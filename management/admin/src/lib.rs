@@ -29,6 +29,7 @@ mod handler;
 mod input;
 pub mod intake;
 mod jobs;
+pub mod joining;
 mod kubernetes;
 pub mod login;
 mod members;

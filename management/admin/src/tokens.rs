@@ -21,7 +21,11 @@ pub struct Token {
 /// At most `count_max` valid tokens at `now`, in seconds since 1970: those with a warning first, then those that expire first.
 pub fn valid(access: &Access, now: u64, count_max: usize) -> Vec<Token> {
     let tokens = Vec::from_iter(access.credentials.iter().filter(|(_, it)| {
-        it.kind == CredentialKind::Token && it.revoked_ms.is_none() && it.expires_ms > now * 1000
+        // A join token has no role, and is meant to expire.
+        it.kind == CredentialKind::Token
+            && it.role.is_some()
+            && it.revoked_ms.is_none()
+            && it.expires_ms > now * 1000
     }));
     let lasts = |it: &Credential| it.expires_ms / 1000 >= now + EXPIRING_SECONDS;
     // A successor has the same holder, and at least the same role.

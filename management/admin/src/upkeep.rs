@@ -2,11 +2,14 @@
 
 use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
+use crate::errors::HttpError;
 use crate::gather::{self, facts, facts_of_nodes};
 use crate::handler::{Call, Handler, Reply};
-use isthmus_advice::upkeep::{capacity, maintenance, rebalance, settings};
+use isthmus_advice::facts::node_named;
+use isthmus_advice::upkeep::{capacity, maintenance, rebalance, settings, stop_permit};
 use isthmus_advice::{jobs, losses};
-use isthmus_api::{Rebalance, endpoints};
+use isthmus_api::{ApiError, Rebalance, StopPermit, endpoints};
+use isthmus_catalog::{Level, UpkeepCommand};
 use std::sync::Arc;
 
 impl Handler for endpoints::get_settings {
@@ -51,6 +54,50 @@ impl Handler for endpoints::change_maintenance {
         let command = maintenance::change(&before, &self.body)?;
         propose(&api, call.id, cause, command).await?;
         Ok(maintenance::list(&facts(cluster).await))
+    }
+}
+
+impl Handler for endpoints::request_stop_permit {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
+        let (cluster, mut cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
+        let catalog = cluster.confirmed(DECIDED_WITHIN).await?;
+        if catalog.level < Level::FOURTH {
+            let error = ApiError::new("stop permits need level 4");
+            return Err(HttpError::conflict(
+                error.next("see domain-ctl upgrade status"),
+            ));
+        }
+        let (node, is_restart) = (node_named(&catalog, &self.name)?, self.body.is_restart);
+        let mut known =
+            crate::survivors::probed(cluster, facts(cluster).await, |it| it != node).await;
+        if let Some(command) = stop_permit::plan(&known, node, is_restart) {
+            cause.at_ms = known.agreed_ms();
+            // A refusal means that the facts have changed, which the decision then shows.
+            cluster.propose(call.id, cause, command).await?;
+            known = facts(cluster).await;
+        }
+        Ok(stop_permit::decision(&known, node, is_restart))
+    }
+}
+
+impl Handler for endpoints::end_stop_permit {
+    async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
+        let cause = call.cause(&self.query.reason)?;
+        let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
+        let node = node_named(&catalog, &self.name)?;
+        if catalog.stop_permits.contains(&node) {
+            propose(
+                &api,
+                call.id,
+                cause,
+                UpkeepCommand::ExtendStopPermit(node, 0).into(),
+            )
+            .await?;
+        }
+        Ok(StopPermit {
+            may_stop: false,
+            obstacles: Vec::new(),
+        })
     }
 }
 

@@ -5,7 +5,7 @@
 //! * Input: [`telemetry`] (the peer message), [`observation`] (what the nodes said), [`reports`] (the same for the controllers), [`facts`].
 //! * State: [`replicas`], [`volumes`], [`domains`], [`nodes`], [`links`], [`snapshots`], [`failovers`], [`timeline`], [`jobs`], [`versions`].
 //! * Diagnosis: [`network`], [`causes`], [`majority`], then [`verdict`] and [`explain`].
-//! * Plans: [`domain_changes`], [`volume_recovery`], [`kvdb_recovery`], [`deleted`], [`relocation`], [`publications`], [`schedules`], [`far`].
+//! * Plans: [`domain_changes`], [`volume_recovery`], [`kvdb_recovery`], [`deleted`], [`relocation`], [`publications`], [`schedules`], [`far`], [`joining`].
 //!   A planner refuses with a [`rejection`].
 
 pub mod backups;
@@ -21,6 +21,7 @@ pub mod facts;
 pub mod failovers;
 pub mod far;
 pub mod jobs;
+pub mod joining;
 pub mod kvdb_recovery;
 pub mod last_copy;
 pub mod links;

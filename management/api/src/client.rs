@@ -16,7 +16,7 @@ mod streams;
 pub use exchange::{REQUEST_ID_HEADER, RETRY_HEADER, is_https};
 pub use outcome::{Answer, Cause, ClientError, Miss, Refusal, is_confirmed};
 pub use race::CHECK_PATH;
-pub use security::{AUTHORITY_VARIABLE, Proof, Security, read_text};
+pub use security::{AUTHORITY_VARIABLE, Proof, Security, https_url, read_text};
 pub use streams::StreamRequest;
 pub use ureq::http::{Method, StatusCode};
 
@@ -175,6 +175,14 @@ impl Client {
     /// When that node refuses, or does not answer.
     pub fn text_at_first(&self, path: &str) -> Result<String, ClientError> {
         self.question(path).text(&self.addresses[0])
+    }
+
+    /// The same at the address that answered last.
+    ///
+    /// # Errors
+    /// When that node refuses, or does not answer.
+    pub fn text_at_last(&self, path: &str) -> Result<String, ClientError> {
+        self.question(path).text(self.last_address())
     }
 
     /// Changes something: `method` on `path` with the JSON `body`, once, however often it has to be tried.

@@ -49,6 +49,9 @@ pub struct CreateCredential {
     /// The networks or addresses that it may be used from; any if empty.
     #[serde(default)]
     pub networks: Vec<String>,
+    /// Makes it a join token, which has no role or volumes. Needs level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub join: Option<crate::JoinRights>,
     /// How long it is valid: from 1 second to 3650 days.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = CreateCredential::LIFETIME_SECONDS_MAX)))]
     pub lifetime_seconds: u64,
@@ -111,6 +114,9 @@ pub struct Credential {
     pub volumes: Vec<String>,
     /// The networks that it may be used from; any if empty.
     pub networks: Vec<String>,
+    /// The nodes that it may add; listed only for a join token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub join: Option<crate::JoinRights>,
     /// Whether it is accepted.
     pub state: CredentialState,
     /// When it was registered, in ms since 1970.

@@ -310,6 +310,17 @@ endpoints! {
     list_nodes: Viewer GET "/v1/nodes" => NodeList [200 "OK"];
     /// The answering node's own state
     get_own_node: Viewer GET "/v1/node" => NodeRuntime [200 "OK"];
+    /// For a readiness probe: succeeds once the cluster has registered this node's start
+    get_readiness: Viewer GET "/v1/node/ready" => NodeMembership [200 "It has"] or [503 "It has not, or the node was removed"];
+    /// For a machine with a join token: adds it as a node, and signs its certificate
+    /// The header `isthmus-request-id` is ignored.
+    join_cluster: Peer POST "/v1/join" body(JoinCluster) => Joined [200 "Joined, or a dry run"];
+    /// Puts a node into maintenance for an hour, if stopping it would leave kvdb's majority and an in-sync replica of each volume
+    /// Two nodes that ask at once never get permits that conflict. A repeat extends the permit.
+    request_stop_permit: Operator POST "/v1/nodes/{name}/stoppermit" (name: NODE) body(RequestStopPermit)
+        => StopPermit [200 "The decision"] or [409 "The cluster is below level 4"];
+    /// Ends a node's stop permit, if it has one; any other maintenance stays
+    end_stop_permit: Operator DELETE "/v1/nodes/{name}/stoppermit" (name: NODE) query(ReasonQuery) => StopPermit [200 "Done"];
     /// Removes a node that holds no replicas
     remove_node: Admin DELETE "/v1/nodes/{name}" (name: NODE) query(ReasonQuery) => NodeRemoved [200 "Done"];
     /// Sets and removes the labels of a node, which disk selectors match

@@ -120,6 +120,19 @@ impl Node {
     }
 }
 
+/// Whether the answering node belongs to its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeMembership {
+    /// The cluster has not registered this start yet.
+    Starting,
+    /// The cluster has registered this start.
+    Member,
+    /// The node was removed, and must join again.
+    Removed,
+}
+
 /// Sets and removes labels of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

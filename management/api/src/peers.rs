@@ -2,8 +2,7 @@
 
 use crate::observed::Observed;
 use crate::repositories::Secret;
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use crate::token_text;
 use serde::{Deserialize, Serialize};
 
 /// A peer. Its credentials are never shown.
@@ -156,8 +155,7 @@ impl PeerToken {
     /// Its text.
     #[must_use]
     pub fn encode(&self) -> String {
-        let json = serde_json::to_vec(self).unwrap_or_default();
-        format!("{}{}", PeerToken::PREFIX, URL_SAFE_NO_PAD.encode(json))
+        token_text::encode(PeerToken::PREFIX, self)
     }
 
     /// Reads a token that may have been wrapped, quoted or saved with a byte order mark.
@@ -165,13 +163,8 @@ impl PeerToken {
     /// # Errors
     /// What is wrong with it, for the user.
     pub fn decode(text: &str) -> Result<PeerToken, &'static str> {
-        let is_part = |it: &char| it.is_ascii_graphic() && !"\"'".contains(*it);
-        let text = String::from_iter(text.chars().filter(is_part));
-        let encoded = text.strip_prefix(PeerToken::PREFIX).ok_or(
-            "this is no peer token: use the line that domain-ctl create peer-token printed at the other cluster",
-        )?;
-        (URL_SAFE_NO_PAD.decode(encoded).ok())
-            .and_then(|json| serde_json::from_slice(&json).ok())
+        token_text::decode(PeerToken::PREFIX, text)
+            .ok_or("this is no peer token: use the line that domain-ctl create peer-token printed at the other cluster")?
             .ok_or("the peer token is incomplete or changed: copy the whole line")
     }
 }

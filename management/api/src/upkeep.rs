@@ -72,6 +72,27 @@ pub struct MaintenanceList {
     pub observed: Observed,
 }
 
+/// Asks whether a node may be stopped, and if so, puts it into maintenance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, default)]
+pub struct RequestStopPermit {
+    /// The node starts again at once. Then no other node may be in maintenance, and `suspend` volumes may wait for it.
+    pub is_restart: bool,
+    /// The reason to record in the audit trail; at most 512 bytes.
+    pub reason: String,
+}
+
+/// Whether a node may be stopped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct StopPermit {
+    /// Whether it may be stopped now.
+    pub may_stop: bool,
+    /// Why not; at most 10. Empty while it only waits for its primaries to move.
+    pub obstacles: Vec<String>,
+}
+
 /// Evens out how full the disks of each site are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

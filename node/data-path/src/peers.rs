@@ -90,6 +90,13 @@ impl isthmus_kvdb::Peers for KvdbPeers {
     fn call(&self, to: NodeId, request: Bytes, within: Duration) -> PeerAnswer<'_> {
         Box::pin(self.0.call(to, SERVICE_KVDB, request, within))
     }
+
+    fn connected(&self) -> Vec<NodeId> {
+        self.0
+            .transport()
+            .map(|it| it.sessions())
+            .unwrap_or_default()
+    }
 }
 
 /// What is to be known of another node.

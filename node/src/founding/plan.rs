@@ -81,6 +81,11 @@ impl Plan {
         })
     }
 
+    /// Lets the node found alone, as `bootstrap = true` does.
+    pub fn allow_alone(&mut self) {
+        self.bootstrap = true;
+    }
+
     /// Whether this node could found a cluster.
     pub fn may_found(&self) -> bool {
         self.founders.contains(&self.me)
@@ -126,7 +131,7 @@ impl Plan {
         }
         if counted.is_empty() && left_out.is_empty() && !self.bootstrap {
             return Next::Wait(
-                "another node: the file names none. For a single-node cluster, set bootstrap = true and restart the node".to_owned(),
+                "another node: the file names none. If this node has lost its disk, start the others. Only for a new single-node cluster, set bootstrap = true and restart the node".to_owned(),
             );
         }
         let missing = counted

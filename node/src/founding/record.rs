@@ -160,6 +160,7 @@ impl Record {
     pub fn belong(&self, formed: Origin) -> anyhow::Result<()> {
         let mut now = self.now.lock();
         now.is_taken = true;
+        super::permission::give_up(&self.folder);
         let cluster = Some(Cluster {
             formed,
             generation: self.generation,

@@ -3,7 +3,7 @@
 use super::account::Account;
 use super::layout::{self, Part};
 use super::signer::Signer;
-use super::{disk_unit, files, node_id};
+use super::{files, node_id, unit};
 use crate::standard_output::say;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
@@ -98,10 +98,10 @@ pub fn add(wanted: &AddDisk) -> anyhow::Result<()> {
     if !is_installed {
         return say(&format!("Next: isthmusd run --config {}\n", file.display()));
     }
-    disk_unit::start(&config, &file)?;
+    unit::start_disk(&config, &file)?;
     say(&format!(
         "It has joined the cluster, and runs as {}.\n",
-        disk_unit::name(&config)
+        unit::of_disk(&config)
     ))
 }
 

@@ -46,36 +46,54 @@ pub fn install(wanted: &Install) -> anyhow::Result<()> {
         .as_deref()
         .map(files::read_public)
         .transpose()?;
-    let root = Root(
-        wanted
-            .root
-            .canonicalize()
-            .or_else(|_| std::path::absolute(&wanted.root))?,
-    );
+    let root = Root::new(&wanted.root)?;
     let owner = Account::below(&root.0)?;
     Plan::new(&root, &bundle, certificate.as_deref())?;
 
     // The lock needs the folder, which a refusal must not leave behind. So the plan is made again under the lock.
-    let folder = root.place(layout::CONFIG_FOLDER)?;
-    files::create_folders(&folder)?;
-    let lock = File::open(&folder)?;
-    lock.try_lock()
-        .context("another installation is running here: wait for it to finish")?;
+    let _lock = root.lock()?;
     let plan = Plan::new(&root, &bundle, certificate.as_deref())?;
     let written = plan.carry_out(&root, owner)?;
     say(&format!("{written}{}", plan.report(&root)?))
 }
 
+/// Installs a bundle under the caller's lock, and returns the warnings.
+pub(super) fn place(
+    root: &Root,
+    bundle: &Bundle,
+    owner: Option<Account>,
+) -> anyhow::Result<Vec<String>> {
+    let plan = Plan::new(root, bundle, None)?;
+    plan.carry_out(root, owner)?;
+    Ok(plan.warnings)
+}
+
 /// The absolute path that stands for `/`.
-struct Root(PathBuf);
+pub(super) struct Root(pub PathBuf);
 
 impl Root {
-    fn is_system(&self) -> bool {
+    pub fn new(path: &Path) -> std::io::Result<Root> {
+        path.canonicalize()
+            .or_else(|_| std::path::absolute(path))
+            .map(Root)
+    }
+
+    /// Creates the configuration's folder, and keeps other installations out until the result is dropped.
+    pub fn lock(&self) -> anyhow::Result<File> {
+        let folder = self.place(layout::CONFIG_FOLDER)?;
+        files::create_folders(&folder)?;
+        let lock = File::open(&folder)?;
+        lock.try_lock()
+            .context("another installation is running here: wait for it to finish")?;
+        Ok(lock)
+    }
+
+    pub fn is_system(&self) -> bool {
         self.0 == Path::new("/")
     }
 
     /// Where an absolute path lies below the root, unless a link leads out of it.
-    fn place(&self, path: impl AsRef<Path>) -> anyhow::Result<PathBuf> {
+    pub fn place(&self, path: impl AsRef<Path>) -> anyhow::Result<PathBuf> {
         let place = self.0.join(path.as_ref().strip_prefix("/")?);
         if let Ok(root) = self.0.canonicalize() {
             let real = place.ancestors().find_map(|it| it.canonicalize().ok());
@@ -306,10 +324,15 @@ fn check_data_dir(folder: &Path, config: &Config, is_its_own: bool) -> anyhow::R
         listed => listed.with_context(|| format!("can't use {shown} as the data directory"))?,
     };
     ensure!(
-        is_its_own || entries.flatten().all(|it| it.file_name() == "lost+found"),
+        is_its_own || entries.flatten().all(|it| is_spare(&it.file_name())),
         "the data directory {shown} holds other files: empty it, or create the bundle again with another --data-dir"
     );
     Ok(())
+}
+
+/// Whether a data directory with only this in it counts as empty.
+pub(super) fn is_spare(name: &std::ffi::OsStr) -> bool {
+    name == "lost+found" || name == crate::founding::permission::FILE
 }
 
 /// Changes that one value, and keeps the comments.

@@ -2,10 +2,8 @@
 
 use anyhow::Context;
 use isthmus_config::Member;
+use isthmusd_admin::joining::PICKED_IDS;
 use isthmusd_data_path::random;
-
-/// Ids that are picked without `--id`: above those that people choose.
-const PICKED_IDS: std::ops::Range<u32> = 100_000..10_000_000;
 
 /// Picks an id at random. Counting up would not do: no file lists the nodes that were added later, and not even the cluster knows of
 /// bundles that were not started yet. The cluster refuses the rare collision.

@@ -49,6 +49,7 @@ mod mixed;
 mod obstacle;
 mod pacing;
 mod peer;
+pub mod port_check;
 mod probe;
 mod quic;
 mod receiving;

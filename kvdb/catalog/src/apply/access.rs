@@ -16,7 +16,11 @@ impl Catalog {
             AccessCommand::Admit {
                 fingerprint,
                 credential,
-            } => access.admit(*fingerprint, credential, now_ms),
+            } => {
+                let outcome = access.admit(*fingerprint, credential, now_ms)?;
+                self.forget_dropped_tokens();
+                Ok(outcome)
+            }
             AccessCommand::Revoke { holder, only } => access.revoke(holder, *only, now_ms),
             AccessCommand::NoteDenial { what } => Ok(access.note_denial(Denial {
                 revision: self.revision + 1,
@@ -38,7 +42,7 @@ impl Catalog {
 }
 
 impl Access {
-    fn admit(
+    pub(super) fn admit(
         &mut self,
         fingerprint: Fingerprint,
         credential: &Credential,

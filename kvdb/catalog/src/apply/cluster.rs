@@ -166,6 +166,8 @@ impl Catalog {
         self.purge_for(&mut what, held);
         self.nodes.remove(&id);
         self.upkeep.forget(id);
+        self.stop_permits.remove(&id);
+        self.joining.attempts.remove(&id);
         if self.level > Level::FIRST {
             self.access.removed.insert(id);
         }

@@ -65,6 +65,10 @@ impl Catalog {
             self.end_saved_runs(held);
         }
         self.upkeep = held.upkeep.clone();
+        self.stop_permits = held.stop_permits.clone();
+        // A token does not get its uses back.
+        self.joining = held.joining.clone();
+        self.forget_dropped_tokens();
         for (name, saved) in self.repositories.clone() {
             // The newer catalog knows the backups and the damage since.
             if let Some(newer) = held

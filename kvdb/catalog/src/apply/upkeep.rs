@@ -64,6 +64,15 @@ impl Catalog {
                 until_ms,
                 primaries,
             } => self.begin_maintenance(nodes, *until_ms, primaries, cause)?,
+            UpkeepCommand::PermitStop {
+                node,
+                beside,
+                until_ms,
+                primaries,
+            } => self.permit_stop(*node, beside, *until_ms, primaries, cause)?,
+            UpkeepCommand::ExtendStopPermit(node, until_ms) => {
+                self.extend_stop_permit(*node, *until_ms)
+            }
             UpkeepCommand::EndMaintenance(nodes) => {
                 self.end_maintenance(|node, _| nodes.contains(&node))
             }
@@ -108,7 +117,7 @@ impl Catalog {
         news
     }
 
-    fn begin_maintenance(
+    pub(super) fn begin_maintenance(
         &mut self,
         nodes: &BTreeSet<NodeId>,
         until_ms: u64,
@@ -122,6 +131,7 @@ impl Catalog {
         let mut news = Vec::new();
         for node in nodes {
             self.upkeep.maintenance.insert(*node, until_ms);
+            self.stop_permits.remove(node);
             news.push(format!(
                 "node {} is in maintenance for {seconds} s",
                 self.node_name(*node)
@@ -140,7 +150,7 @@ impl Catalog {
         Ok(audited(&news))
     }
 
-    fn end_maintenance(&mut self, ends: impl Fn(NodeId, u64) -> bool) -> Outcome {
+    pub(super) fn end_maintenance(&mut self, ends: impl Fn(NodeId, u64) -> bool) -> Outcome {
         let ended = self
             .upkeep
             .maintenance
@@ -153,6 +163,7 @@ impl Catalog {
         self.upkeep
             .maintenance
             .retain(|node, until_ms| !ends(*node, *until_ms));
+        (self.stop_permits).retain(|node| self.upkeep.maintenance.contains_key(node));
         audited(&news)
     }
 }

@@ -95,12 +95,18 @@ struct FourthLevel {
     discarded_protections: BTreeMap<String, BTreeSet<u64>>,
     original_names: BTreeMap<SnapshotId, BTreeMap<VolumeId, String>>,
     taken_over_protections: BTreeMap<String, BTreeSet<u64>>,
+    stop_permits: BTreeSet<NodeId>,
+    join_tokens: BTreeMap<crate::Fingerprint, crate::JoinRights>,
+    join_attempts: BTreeMap<NodeId, crate::Fingerprint>,
 }
 
 impl FourthLevel {
     fn of(catalog: &Catalog) -> FourthLevel {
         let volumes = &catalog.volumes;
         FourthLevel {
+            stop_permits: catalog.stop_permits.clone(),
+            join_tokens: catalog.joining.tokens.clone(),
+            join_attempts: catalog.joining.attempts.clone(),
             suspensions: column(volumes, |it| it.suspended_for),
             acknowledged_losses: column(volumes, |it| it.is_loss_acknowledged.then_some(())),
             published_revisions: column(volumes, |it| it.published_revision),
@@ -290,6 +296,11 @@ impl Additions {
         catalog.repositories = self.third.repositories.into_iter().collect();
         catalog.upkeep = self.third.upkeep.unwrap_or_default();
         catalog.unprotected = self.fourth.unprotected.into();
+        catalog.stop_permits = self.fourth.stop_permits;
+        catalog.joining = crate::Joining {
+            tokens: self.fourth.join_tokens,
+            attempts: self.fourth.join_attempts,
+        };
         catalog.far = crate::Far {
             invitations: self.third.invitations.into_iter().collect(),
             peers: self.third.peers.into_iter().collect(),

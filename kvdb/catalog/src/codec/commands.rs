@@ -47,7 +47,11 @@ impl Command {
             Command::Upkeep(command)
                 if matches!(
                     **command,
-                    U::Evict { .. } | U::Repair { .. } | U::AcknowledgeLosses(_)
+                    U::Evict { .. }
+                        | U::Repair { .. }
+                        | U::AcknowledgeLosses(_)
+                        | U::PermitStop { .. }
+                        | U::ExtendStopPermit(..)
                 ) =>
             {
                 Level::FOURTH
@@ -344,6 +348,7 @@ forms! {
         Owned(owner: Box<crate::WorkOwner>, command: crate::OwnedCommand) = [Command::Owned(owner, command)];
         CreateLimitedSchedule(name: String, plan: Box<SchedulePlan>, replaces: bool, space_bytes_max: Option<u64>, rate: u64)
             = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max, bytes_per_second_max: Some(rate) })];
+        AboutJoining(command: Box<crate::JoinCommand>) = [Command::Joining(command)];
     }
 }
 

@@ -105,6 +105,8 @@ impl Released {
             far: crate::Far::default(),
             upkeep: crate::Upkeep::default(),
             unprotected: imbl::Vector::new(),
+            stop_permits: Default::default(),
+            joining: crate::Joining::default(),
             jobs: crate::Jobs::default(),
             generation: self.generation,
             lineage: self.lineage,

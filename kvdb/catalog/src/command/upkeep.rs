@@ -61,4 +61,17 @@ pub enum UpkeepCommand {
     },
     /// An operator has dealt with the losses of these volumes, each named by its time.
     AcknowledgeLosses(BTreeMap<VolumeId, u64>),
+    /// Begins a maintenance, unless another has begun or ended since it was planned, or the node has a last in-sync replica.
+    PermitStop {
+        /// The node.
+        node: NodeId,
+        /// The [other nodes in maintenance](crate::Catalog::stores_in_maintenance_beside) that the plan has counted as stopped.
+        beside: BTreeSet<NodeId>,
+        /// When it expires, in ms since 1970.
+        until_ms: u64,
+        /// The new primaries of the volumes that the node serves.
+        primaries: BTreeMap<VolumeId, NodeId>,
+    },
+    /// Lets a stop permit last until this time, in ms since 1970; 0 ends it. Any other maintenance stays as it is.
+    ExtendStopPermit(NodeId, u64),
 }

@@ -9,7 +9,7 @@ use crate::level::Level;
 use imbl::{OrdMap, Vector};
 use isthmus_engine::{DomainId, NodeId};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
 /// All that the cluster has agreed on. Each commit makes a clone, so clones share whatever grows with the number of volumes (decision 38).
@@ -60,6 +60,10 @@ pub struct Catalog {
     pub upkeep: super::Upkeep,
     /// The last intervals that volumes have spent at one site; at most [`Catalog::UNPROTECTED_MAX`]. Empty below level 4.
     pub unprotected: Vector<super::UnprotectedInterval>,
+    /// The nodes whose maintenance is a stop permit, and not an operator's own. Empty below level 4.
+    pub stop_permits: BTreeSet<NodeId>,
+    /// Who may add nodes.
+    pub joining: super::Joining,
     /// Who may reach the cluster.
     pub access: Access,
     /// Who did what when and why, newest last; at most [`Catalog::AUDIT_MAX`].

@@ -126,6 +126,40 @@ impl Holders {
         })
     }
 
+    /// A join token counts only on the route for joining. The catalog checks it again when the node is added.
+    pub(super) async fn identify_joiner(
+        &self,
+        head: &Parts,
+        connection: &Connection,
+    ) -> Result<Presented, Refused> {
+        let refused = |holder, why| Refused {
+            next: "get a new token with domain-ctl create join-token",
+            ..Refused::lapsed(holder, why)
+        };
+        let token = presented(head, connection).filter(|it| it.kind == CredentialKind::Token);
+        let token =
+            token.ok_or_else(|| refused(None, "the request has no join token".to_owned()))?;
+        let is_known = || (self.cluster.local().joining.tokens).contains_key(&token.fingerprint);
+        if !is_known() && !self.catch_up().await {
+            return Err(Refused {
+                status: StatusCode::SERVICE_UNAVAILABLE,
+                holder: None,
+                why: "this node does not know the token, and reaches no majority to ask".to_owned(),
+                next: "try another node",
+            });
+        }
+        if !is_known() {
+            return Err(refused(
+                None,
+                "this cluster does not know the join token".to_owned(),
+            ));
+        }
+        match token.judge(&self.cluster.local()) {
+            Ok(_) => Ok(token),
+            Err(Denied { holder, why, .. }) => Err(refused(holder, why)),
+        }
+    }
+
     /// Whether the node's catalog now holds all that was committed before this call.
     async fn catch_up(&self) -> bool {
         let arrived = Instant::now();
@@ -167,7 +201,12 @@ fn judge(presented: Presented, catalog: &Catalog) -> Result<Caller, Refused> {
     let role = credential.role.ok_or_else(|| Refused {
         status: StatusCode::FORBIDDEN,
         holder: Some(holder.clone()),
-        why: format!("{kind} {fingerprint} has no role: it only opens volumes"),
+        why: match kind {
+            CredentialKind::Token => format!("token {fingerprint} has no role: it only adds nodes"),
+            CredentialKind::Certificate => {
+                format!("certificate {fingerprint} has no role: it only opens volumes")
+            }
+        },
         next: "use a credential that was created with --role",
     })?;
     Ok(Caller {

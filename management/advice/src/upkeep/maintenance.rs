@@ -6,10 +6,10 @@ use crate::rejection::Rejection;
 use isthmus_api::{ChangeMaintenance, Maintenance, MaintenanceList};
 use isthmus_catalog::{Catalog, Command, OnPeerLoss, UpkeepCommand, VolumeRecord};
 use isthmus_engine::{NodeId, VolumeId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const SECONDS_MAX: u32 = 7 * 86_400;
-const OBSTACLES_MAX: usize = 10;
+pub(super) const OBSTACLES_MAX: usize = 10;
 
 /// The command for a request. Each primary moves to a replica of its own site if there is one, or else to the other site.
 ///
@@ -40,6 +40,18 @@ pub fn change(facts: &Facts, wanted: &ChangeMaintenance) -> Result<Command, Reje
     if wanted.seconds == 0 {
         return Ok(UpkeepCommand::EndMaintenance(nodes).into());
     }
+    Ok(Command::from(UpkeepCommand::BeginMaintenance {
+        primaries: new_primaries(facts, &nodes),
+        nodes,
+        until_ms: facts
+            .agreed_ms()
+            .saturating_add(u64::from(wanted.seconds) * 1000),
+    }))
+}
+
+/// The successor of each primary on these nodes.
+pub(super) fn new_primaries(facts: &Facts, nodes: &BTreeSet<NodeId>) -> BTreeMap<VolumeId, NodeId> {
+    let catalog = &facts.catalog;
     let primaries = catalog.volumes.iter().filter_map(|(id, volume)| {
         let from = volume
             .primary
@@ -51,13 +63,20 @@ pub fn change(facts: &Facts, wanted: &ChangeMaintenance) -> Result<Command, Reje
             others.min_by_key(|it| catalog.domain_of(*it) != catalog.domain_of(from))?,
         ))
     });
-    Ok(Command::from(UpkeepCommand::BeginMaintenance {
-        primaries: primaries.collect(),
-        nodes,
-        until_ms: facts
-            .agreed_ms()
-            .saturating_add(u64::from(wanted.seconds) * 1000),
-    }))
+    primaries.collect()
+}
+
+/// The number of primaries that are moving off the node.
+pub(super) fn moving(catalog: &Catalog, node: NodeId) -> usize {
+    let volumes = catalog.volumes.relocations();
+    volumes
+        .filter(|(id, _)| {
+            catalog
+                .volumes
+                .get(id)
+                .is_some_and(|it| is_primary(it, node))
+        })
+        .count()
 }
 
 /// The nodes in maintenance.
@@ -71,17 +90,11 @@ pub fn list(facts: &Facts) -> MaintenanceList {
                 obstacle(facts, node, *id, it)?
             ))
         });
-        let moving = catalog.volumes.relocations().filter(|(id, _)| {
-            catalog
-                .volumes
-                .get(id)
-                .is_some_and(|it| is_primary(it, node))
-        });
         Maintenance {
             node: facts.node_name(node),
             machine: catalog.machine_of(node).to_owned(),
             until_ms,
-            moving: moving.count().try_into().unwrap_or(u32::MAX),
+            moving: moving(catalog, node).try_into().unwrap_or(u32::MAX),
             obstacles: lost_majority(facts, node)
                 .into_iter()
                 .chain(volumes)
@@ -104,25 +117,55 @@ pub fn explains_absence(catalog: &Catalog, volume: &VolumeRecord) -> bool {
     absent.peek().is_some() && absent.all(|node| catalog.is_in_maintenance(node))
 }
 
+/// What stopping a node would do to a volume.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Harm {
+    NoReplica,
+    Freeze,
+}
+
+impl Harm {
+    pub(super) fn words(self) -> &'static str {
+        match self {
+            Harm::NoReplica => {
+                "would have no in-sync replica left: bring another one in sync first"
+            }
+            Harm::Freeze => {
+                "would freeze, because its policy is suspend: set --on-peer-loss degrade, or add a replica at this site"
+            }
+        }
+    }
+}
+
+pub(super) fn harm(
+    facts: &Facts,
+    node: NodeId,
+    id: VolumeId,
+    volume: &VolumeRecord,
+) -> Option<Harm> {
+    let site = |node| facts.catalog.domain_of(node);
+    let others = || survivors(facts, id, volume).filter(|it| *it != node);
+    if !is_member(volume, node) {
+        None
+    } else if others().next().is_none() {
+        Some(Harm::NoReplica)
+    } else {
+        (volume.policy.on_peer_loss == OnPeerLoss::Suspend
+            && others().all(|it| site(it) != site(node)))
+        .then_some(Harm::Freeze)
+    }
+}
+
 fn obstacle(
     facts: &Facts,
     node: NodeId,
     id: VolumeId,
     volume: &VolumeRecord,
 ) -> Option<&'static str> {
-    let site = |node| facts.catalog.domain_of(node);
     if volume.published.is_some_and(|it| it.node == node) {
         Some("is published to it: drain the node first")
-    } else if !is_member(volume, node) {
-        None
-    } else if survivors(facts, id, volume).next().is_none() {
-        Some("would have no in-sync replica left: bring another one in sync first")
-    } else if volume.policy.on_peer_loss == OnPeerLoss::Suspend
-        && survivors(facts, id, volume).all(|it| site(it) != site(node))
-    {
-        Some(
-            "would freeze, because its policy is suspend: set --on-peer-loss degrade, or add a replica at this site",
-        )
+    } else if let Some(harm) = harm(facts, node, id, volume) {
+        Some(harm.words())
     } else if is_primary(volume, node) && volume.relocation.is_none() {
         Some("has its primary there: connect its clients to another node, and repeat the command")
     } else {
@@ -130,12 +173,11 @@ fn obstacle(
     }
 }
 
-fn lost_majority(facts: &Facts, node: NodeId) -> Option<String> {
+pub(super) fn lost_majority(facts: &Facts, node: NodeId) -> Option<String> {
     let voters = &facts.kvdb.voters;
-    let left = voters
-        .iter()
-        .map(|it| NodeId(*it))
-        .filter(|it| causes::can_vote(facts, *it) && !facts.catalog.is_in_maintenance(*it));
+    let left = voters.iter().map(|it| NodeId(*it)).filter(|it| {
+        *it != node && causes::can_vote(facts, *it) && !facts.catalog.is_in_maintenance(*it)
+    });
     (voters.contains(&node.0) && left.count() * 2 <= voters.len()).then(|| {
         "kvdb would lose its majority: start the other voters, or end their maintenance".to_owned()
     })

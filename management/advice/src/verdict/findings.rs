@@ -55,6 +55,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     findings.extend(broken_links(facts));
     findings.extend(slow_links(facts, status));
     findings.extend(joining_nodes(facts));
+    findings.extend(empty_domains(facts));
     findings.extend(risks);
     if findings.is_empty() {
         findings =
@@ -205,6 +206,35 @@ fn joining_nodes(facts: &Facts) -> impl Iterator<Item = Finding> {
         let text = format!("node {} is still joining the cluster", node.name);
         let next = "check again in a few seconds; if it stays so, the node's log says why";
         about(facts, &node.name, Finding::new(Warning, text, next))
+    })
+}
+
+/// `isthmusd init` names all sites before they have nodes. A cluster with one data site can do without its witness.
+fn empty_domains(facts: &Facts) -> impl Iterator<Item = Finding> {
+    let domains = &facts.catalog.domains;
+    let data_sites = domains
+        .values()
+        .filter(|it| it.role == DomainRole::Data)
+        .count();
+    domains.iter().filter_map(move |(id, domain)| {
+        let (name, role) = match domain.role {
+            DomainRole::Data => (&domain.name, "data"),
+            DomainRole::Witness if data_sites > 1 => (&domain.name, "witness"),
+            DomainRole::Witness => return None,
+        };
+        let is_empty = domain.state == DomainState::Active
+            && facts.catalog.nodes_with_store(*id).next().is_none();
+        let next = format!(
+            "add one with a token: domain-ctl create join-token --site {name} --role {role}"
+        );
+        is_empty.then(|| Finding {
+            domain: Some(name.clone()),
+            ..Finding::new(
+                Warning,
+                format!("the site {name} has no {role} node yet"),
+                next,
+            )
+        })
     })
 }
 

@@ -114,6 +114,29 @@ pub fn read_text(file: &Path) -> Result<String, String> {
     Ok(text)
 }
 
+/// An HTTPS address as people type it. The scheme and the port 9443 may be left out.
+///
+/// # Errors
+/// What is wrong with it, for the user.
+pub fn https_url(text: &str) -> Result<String, &'static str> {
+    if text.starts_with("http://") {
+        return Err("a token is never sent over plain HTTP: use https://HOST:9443");
+    }
+    let host = text
+        .strip_prefix("https://")
+        .unwrap_or(text)
+        .trim_end_matches('/');
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || ".-_:[]".contains(it);
+    if host.is_empty() || !host.chars().all(is_plain) {
+        return Err("use https://HOST:PORT");
+    }
+    let has_port = host.contains(':') && !host.ends_with(']');
+    Ok(format!(
+        "https://{host}{}",
+        if has_port { "" } else { ":9443" }
+    ))
+}
+
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|it| !it.is_empty())
 }

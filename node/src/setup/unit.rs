@@ -1,4 +1,4 @@
-//! Starts the systemd unit of an added disk, and waits for its node to join.
+//! Starts a node's systemd unit, and waits for the node to join.
 
 use super::{files, install};
 use anyhow::{Context, ensure};
@@ -12,21 +12,26 @@ use std::time::{Duration, Instant};
 const JOINED_WITHIN: Duration = Duration::from_secs(60);
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 
-/// The unit's name.
-pub fn name(config: &Config) -> String {
+/// The unit of an added disk.
+pub fn of_disk(config: &Config) -> String {
     format!("isthmusd-disk@{}", config.node)
 }
 
-/// Enables and starts the unit of the node with this configuration file.
-pub fn start(config: &Config, file: &Path) -> anyhow::Result<()> {
-    let unit = name(config);
+/// Enables and starts the unit of the added disk with this configuration file.
+pub fn start_disk(config: &Config, file: &Path) -> anyhow::Result<()> {
+    let unit = of_disk(config);
     let folder = PathBuf::from(format!("/etc/systemd/system/{unit}.service.d"));
     files::create_folders(&folder)?;
     let text = install::drop_in(file, &config.data_dir);
     files::place(&folder.join("data-dir.conf"), text.as_bytes(), 0o644, None)?;
+    start(&unit, config, file)
+}
+
+/// Enables and starts a unit.
+pub fn start(unit: &str, config: &Config, file: &Path) -> anyhow::Result<()> {
     for words in [
         &["daemon-reload"][..],
-        &["enable", "--quiet", "--now", &unit],
+        &["enable", "--quiet", "--now", unit],
     ] {
         let status = Command::new("systemctl")
             .args(words)
@@ -45,7 +50,7 @@ pub fn start(config: &Config, file: &Path) -> anyhow::Result<()> {
     }
     let options = Options {
         program: "isthmusd",
-        caller: "isthmusd config add-disk".to_owned(),
+        caller: "isthmusd".to_owned(),
         silence_max: Duration::from_secs(3),
     };
     let client = Client::new(&[format!("http://{}", config.listen.api)], options)
