@@ -5,6 +5,7 @@
 //!
 //! A companion process does the work: a thread that waited for its own process's device could never be killed.
 
+use crate::device::Device;
 use crate::{Attachments, companion, mounts, users};
 use rustix::mount::{MountFlags, UnmountFlags};
 use std::io::{self, Read};
@@ -17,6 +18,7 @@ use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
 const NAME: &str = "unmount-volume";
+const FLUSHER: &str = "flush-volume";
 /// How long a device's users get to stop, and how long everything may take. systemd kills a service after 90 s.
 const USERS_LIMIT: Duration = Duration::from_secs(75);
 const LIMIT: Duration = Duration::from_secs(85);
@@ -35,7 +37,21 @@ pub fn is_under_way() -> bool {
 /// Unmounts the device of the attachment at this mount point, waits for its users, and flushes it. Gives up after 85 s.
 pub fn release(at: &Path) {
     info!("the machine is shutting down: unmounting and flushing the device");
-    let ended = companion::start(NAME, at, Stdio::null()).and_then(|mut child| {
+    wait_for_companion(NAME, at);
+}
+
+/// Flushes that device again and again until no workload uses it, and leaves its mounts. Gives up after 85 s.
+pub fn flush(at: &Path) {
+    wait_for_companion(FLUSHER, at);
+}
+
+/// A command for an attachment whose parent calls [`release`] or [`flush`] for it. It ignores SIGTERM.
+pub fn supervised(program: &str) -> std::process::Command {
+    companion::ignoring_sigterm(program)
+}
+
+fn wait_for_companion(name: &str, at: &Path) {
+    let ended = companion::start(name, at, Stdio::null()).and_then(|mut child| {
         drop(child.stdin.take());
         let end = Instant::now() + LIMIT;
         while child.try_wait()?.is_none() {
@@ -56,6 +72,10 @@ pub(crate) fn release_at_sigterm(at: &Path) -> io::Result<()> {
     extern "C" fn wake(_: libc::c_int) {
         // SAFETY: write(2) is async-signal-safe, and the pipe is never closed.
         unsafe { libc::write(WAKE.load(Ordering::Relaxed), [0_u8].as_ptr().cast(), 1) };
+    }
+    // SAFETY: it takes only numbers. The old setting shows whether this process is `supervised`.
+    if unsafe { libc::signal(libc::SIGTERM, libc::SIG_IGN) } == libc::SIG_IGN {
+        return Ok(());
     }
     let (mut reader, writer) = io::pipe()?;
     WAKE.store(writer.into_raw_fd(), Ordering::Relaxed);
@@ -79,21 +99,50 @@ pub(crate) fn release_at_sigterm(at: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// None unless [`release`] has started this process. Otherwise does its work. A program that serves attachments calls this first.
+/// None unless [`release`] or [`flush`] has started this process. Otherwise does its work. A program that serves attachments calls this first.
 pub fn run_if_started() -> Option<io::Result<()>> {
-    Some(companion::wait_if_named(NAME)?.and_then(|at| unmount_and_flush(&at)))
+    let unmounted = companion::wait_if_named(NAME).map(|at| with_device(&at?, unmount_and_flush));
+    unmounted.or_else(|| {
+        Some(companion::wait_if_named(FLUSHER)?.and_then(|at| with_device(&at, keep_flushing)))
+    })
 }
 
-fn unmount_and_flush(at: &Path) -> io::Result<()> {
+fn with_device(
+    at: &Path,
+    work: fn(&Attachments, &str, Device) -> io::Result<()>,
+) -> io::Result<()> {
     let (Some(folder), Some(volume)) = (at.parent(), at.file_name().and_then(|it| it.to_str()))
     else {
         return Err(io::ErrorKind::InvalidInput.into());
     };
     let folder = folder.to_owned();
     let attachments = Attachments { folder };
-    let Some(device) = attachments.device(volume).map_err(io::Error::other)? else {
-        return Ok(());
-    };
+    let device = attachments.device(volume).map_err(io::Error::other)?;
+    device.map_or(Ok(()), |device| work(&attachments, volume, device))
+}
+
+fn keep_flushing(_: &Attachments, _: &str, device: Device) -> io::Result<()> {
+    let end = Instant::now() + USERS_LIMIT;
+    loop {
+        let user = users::find_workload(device)?;
+        // `sync` would also wait for other volumes, which may be frozen.
+        for mount in users::mounts(device)?.iter().take(1) {
+            rustix::fs::syncfs(std::fs::File::open(&mount.point)?)?;
+        }
+        device.open()?.sync_all()?;
+        match user {
+            None => return Ok(()),
+            Some(user) if Instant::now() > end => {
+                return Err(io::Error::other(format!(
+                    "{user}: its I/O fails from now on"
+                )));
+            }
+            Some(_) => thread::sleep(PAUSE),
+        }
+    }
+}
+
+fn unmount_and_flush(attachments: &Attachments, volume: &str, device: Device) -> io::Result<()> {
     let end = Instant::now() + USERS_LIMIT;
     loop {
         let all = users::mounts(device)?;

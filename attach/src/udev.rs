@@ -10,6 +10,8 @@ use std::path::Path;
 use std::process::Command;
 
 const RULES_FOLDER: &str = "/run/udev/rules.d";
+/// udev looks for changed rules at an event, if it has not for three seconds.
+const RULES_READ_WITHIN: std::time::Duration = std::time::Duration::from_secs(4);
 /// Holds an empty file for each such device, named by its mark.
 const MARKS: &str = "/run/isthmus-unprobed";
 
@@ -35,7 +37,14 @@ pub(crate) fn exclude(file: &Path) -> io::Result<()> {
     fs::write(&rules, rule)?;
     // By itself, udev looks for new rules only every few seconds.
     let reload = ["control", "--reload", "--timeout=5"];
-    Command::new("udevadm").args(reload).output().map(drop)
+    match Command::new("udevadm").args(reload).output() {
+        // The device pod has no udevadm.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            std::thread::sleep(RULES_READ_WITHIN)
+        }
+        reloaded => drop(reloaded?),
+    }
+    Ok(())
 }
 
 /// Call it when the device is gone.

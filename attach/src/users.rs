@@ -87,6 +87,11 @@ pub(crate) fn find_active(device: Device) -> io::Result<Option<User>> {
     active(&layers(device)?)
 }
 
+/// A process that has it open, or has it mounted at a place of its own, as a pod does.
+pub(crate) fn find_workload(device: Device) -> io::Result<Option<User>> {
+    in_processes(&layers(device)?, &mounts(device)?)
+}
+
 /// Its mounts in this mount namespace, those on top last.
 pub(crate) fn mounts(device: Device) -> io::Result<Vec<Mount>> {
     let (layers, mut all) = (layers(device)?, mounts::all()?);
@@ -145,29 +150,11 @@ fn layers(device: Device) -> io::Result<Vec<Layer>> {
 }
 
 fn active(layers: &[Layer]) -> io::Result<Option<User>> {
-    let mounted = |mounts: Vec<Mount>| {
-        mounts.into_iter().find_map(|mount| {
-            let layer = layers.iter().find(|layer| layer.is_mounted_by(&mount))?;
-            Some((layer, mount.point))
-        })
-    };
-    if let Some((layer, point)) = mounted(mounts::all()?) {
+    if let Some((layer, point)) = mounted(layers, mounts::all()?, &[]) {
         return Ok(Some(layer.user(Usage::Mounted(point))));
     }
-    let mut namespaces = BTreeSet::from_iter(fs::read_link("/proc/self/ns/mnt"));
-    // Processes end while they are listed.
-    let processes = fs::read_dir("/proc")?.flatten();
-    for id in processes.filter_map(|it| it.file_name().to_str()?.parse::<u32>().ok()) {
-        if let Some(layer) = open_in(id, layers) {
-            return Ok(Some(layer.user(Usage::Open(described(id)))));
-        }
-        if fs::read_link(format!("/proc/{id}/ns/mnt")).is_ok_and(|it| namespaces.insert(it))
-            && let Some((layer, point)) = mounts::of_process(id).ok().and_then(mounted)
-        {
-            return Ok(Some(
-                layer.user(Usage::MountedElsewhere(point, described(id))),
-            ));
-        }
+    if let Some(user) = in_processes(layers, &[])? {
+        return Ok(Some(user));
     }
     let swaps = fs::read_to_string("/proc/swaps").unwrap_or_default();
     for layer in layers {
@@ -179,6 +166,39 @@ fn active(layers: &[Layer]) -> io::Result<Option<User>> {
         }
         if layer.holders.is_empty() && !layer.has_partitions && is_claimed(&layer.node)? {
             return Ok(Some(layer.user(Usage::Unmounting)));
+        }
+    }
+    Ok(None)
+}
+
+/// The first mount of a layer, except at the places of `ignored`.
+fn mounted<'a>(
+    layers: &'a [Layer],
+    mounts: Vec<Mount>,
+    ignored: &[Mount],
+) -> Option<(&'a Layer, PathBuf)> {
+    mounts.into_iter().find_map(|mount| {
+        let layer = layers.iter().find(|layer| layer.is_mounted_by(&mount))?;
+        (ignored.iter().all(|it| it.point != mount.point)).then_some((layer, mount.point))
+    })
+}
+
+fn in_processes(layers: &[Layer], ignored: &[Mount]) -> io::Result<Option<User>> {
+    let mut namespaces = BTreeSet::from_iter(fs::read_link("/proc/self/ns/mnt"));
+    // Processes end while they are listed.
+    let processes = fs::read_dir("/proc")?.flatten();
+    for id in processes.filter_map(|it| it.file_name().to_str()?.parse::<u32>().ok()) {
+        if let Some(layer) = open_in(id, layers) {
+            return Ok(Some(layer.user(Usage::Open(described(id)))));
+        }
+        if fs::read_link(format!("/proc/{id}/ns/mnt")).is_ok_and(|it| namespaces.insert(it))
+            && let Some((layer, point)) = mounts::of_process(id)
+                .ok()
+                .and_then(|it| mounted(layers, it, ignored))
+        {
+            return Ok(Some(
+                layer.user(Usage::MountedElsewhere(point, described(id))),
+            ));
         }
     }
     Ok(None)

@@ -1,6 +1,6 @@
 //! `isthmus-csi`: the CSI driver, as controller, as node service, or both, on one Unix socket.
 //!
-//! Reading order: [`server`], [`identity`], [`controller`], [`snapshots`], [`addons`], [`node`], [`attachment`]; what they share: [`cluster`] (the admin API),
+//! Reading order: [`server`], [`identity`], [`controller`], [`snapshots`], [`addons`], [`node`], [`attachment`], [`devices`]; what they share: [`cluster`] (the admin API),
 //! [`contact`], [`names`], [`parameters`], [`capabilities`], [`sizes`], [`refusals`], [`programs`], [`kubernetes`], [`log`],
 //! [`service`], [`claims`], [`labels`], [`paging`], [`source_content`], [`waiting`].
 
@@ -11,6 +11,7 @@ mod claims;
 mod cluster;
 mod contact;
 mod controller;
+mod devices;
 mod identity;
 mod kubernetes;
 mod labels;
@@ -64,6 +65,12 @@ enum Command {
     /// Keep one volume attached to this machine; started automatically by the driver
     #[command(hide = true)]
     Attach(attachment::Options),
+    /// Be the parent of this machine's attachments; started by the Helm chart
+    #[command(hide = true)]
+    Devices(devices::Options),
+    /// Have that parent start an attachment; for --attach-launcher
+    #[command(hide = true)]
+    Launch(devices::Launch),
 }
 
 fn main() -> ExitCode {
@@ -83,6 +90,8 @@ fn act(arguments: Arguments) -> anyhow::Result<()> {
     match arguments.command {
         Command::Run(options) => server::run(options),
         Command::Attach(options) => attachment::run(options),
+        Command::Devices(options) => devices::run(&options),
+        Command::Launch(wanted) => devices::launch(wanted),
     }
 }
 
