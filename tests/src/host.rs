@@ -119,6 +119,23 @@ impl Host {
         );
     }
 
+    /// Shuts it down in order, and returns how long that took.
+    ///
+    /// # Panics
+    /// If it hangs.
+    pub fn shut_down(&mut self) -> Duration {
+        let begun = std::time::Instant::now();
+        self.attempt("systemctl poweroff --no-block");
+        wait_until("the host has shut down", PATIENCE, || {
+            self.boot.try_wait().ok()?
+        });
+        tool::attempt(
+            "find",
+            &[&self.cgroup.to_string_lossy(), "-type", "d", "-delete"],
+        );
+        begun.elapsed()
+    }
+
     /// Boots it again.
     pub fn power_on(&mut self) {
         fs::create_dir_all(&self.cgroup).expect("the test runs as root");

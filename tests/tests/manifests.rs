@@ -147,8 +147,8 @@ fn openshift_allows_each_pod_the_host_access_and_volumes_that_it_uses() {
     assert_eq!(pods.len(), constraints.len());
     for pod in pods {
         let account = pod["serviceAccountName"].as_str().unwrap();
-        let users = json!([format!("system:serviceaccount:isthmus-system:{account}")]);
-        let allowed = constraints.iter().find(|one| one["users"] == users);
+        let user = format!("system:serviceaccount:isthmus-system:{account}");
+        let allowed = constraints.iter().find(|one| one["users"][0] == user);
         let allowed = allowed.unwrap();
         let is_privileged = each(&pod["containers"])
             .any(|container| container["securityContext"]["privileged"] == true);
@@ -378,7 +378,8 @@ fn check_fields(value: &Value, schema: &Value) {
     let kind = match value {
         Value::Object(fields) => {
             for (name, field) in fields {
-                let inner = schema["properties"].get(name);
+                let others = Some(&schema["additionalProperties"]).filter(|it| it.is_object());
+                let inner = schema["properties"].get(name).or(others);
                 check_fields(field, inner.unwrap_or_else(|| panic!("no field {name}")));
             }
             "object"
@@ -394,7 +395,8 @@ fn check_fields(value: &Value, schema: &Value) {
         Value::Bool(_) => "boolean",
         Value::Null => "null",
     };
-    assert_eq!(schema["type"], kind, "{value}");
+    let is_one_of = each(&schema["type"]).any(|it| it == kind);
+    assert!(schema["type"] == kind || is_one_of, "{value}");
 }
 
 /// Ramen expands no templates, Velero's mover has its claim in another namespace, and the csi-addons sidecar reads the stage Secret.

@@ -1,3 +1,4 @@
-//! Two Kubernetes clusters with real kubelets and pods, over one storage cluster. Only `./test --long` runs this.
+//! The Helm chart, and two Kubernetes clusters with real kubelets and pods. Only `./test --long` runs the kubelets.
 
 mod kubelets;
+mod templates;

@@ -1,12 +1,67 @@
-# With these values, the chart renders the objects of `kubectl apply -k deploy/kubernetes`, except the namespace.
+# With these values, the chart renders the objects of `kubectl apply -k deploy/kubernetes`, except the namespace, and a hook
+# for `helm uninstall`. The storage nodes then run on the hosts. Set nodes.site to have the chart run them: docs/kubernetes/chart.md.
+
+nodes:
+  # This Kubernetes cluster's site, such as site-a. It can't be changed later.
+  site: ""
+  # data: data nodes on the data machines, and diskless nodes on the others.
+  # witness: only a witness on the data machines, without the driver or the operator. Add --skip-crds.
+  # diskless: diskless nodes on all machines, for a site whose data nodes run elsewhere.
+  role: data
+  # The data machines, besides those with the label isthmus.node-restriction.kubernetes.io/data=true.
+  machines: []
+  # Where they keep their node. It must exist, on ext4 or XFS. If empty, /var/lib/isthmus is used, and created if needed.
+  folder: ""
+  # The machines that get a diskless node. Only they and the data machines can use volumes.
+  workerSelector:
+    kubernetes.io/os: linux
+  newCluster:
+    # Founds a storage cluster with this name, unless a machine has had a node. Set it in one Kubernetes cluster only.
+    name: ""
+    # All sites that store data. None can be added later.
+    sites: [site-a, site-b]
+    # Whether there is also the site `witness`.
+    witness: true
+  join:
+    # The HTTPS address of a data node, such as https://10.0.1.10:9443.
+    url: ""
+    # From `domain-ctl create join-token`: --set-file nodes.join.token=FILE. Or create the Secret isthmus-join, with `url` and `token`.
+    token: ""
+    # Whether a node checks port 9540 in both directions before it joins.
+    checkPorts: true
+    # Lets data nodes join a site whose other data nodes run in another Kubernetes cluster.
+    shareSite: false
+  # Configuration keys, such as {failover: {policy: automatic}}. One that you remove here keeps its last value.
+  settings: {}
+  # More folders of the data machines, at the same path in the node's pod. For repositories on a file server.
+  hostPaths: []
 
 image:
-  # Holds isthmus-csi and isthmus-operator: see deploy/kubernetes/Dockerfile.
+  # Holds all four programs: see deploy/kubernetes/Dockerfile.
   repository: isthmus-csi
   # If empty, the chart's appVersion.
   tag: ""
   # Names of Secrets in the release's namespace.
   pullSecrets: []
+  # Always, IfNotPresent or Never, for all containers. If empty, Kubernetes decides.
+  pullPolicy: ""
+
+sidecars:
+  # Other images by container name, such as {provisioner: registry.example.com/csi-provisioner:v6.4.0}.
+  images: {}
+  # For each sidecar.
+  resources: {}
+
+# Each takes `tolerations`, `priorityClassName` and `resources`, which replace its own.
+pods:
+  controller: {}
+  csiNode: {}
+  operator: {}
+  # The rest only with nodes.site. Set no memory limit for `devices`: if it is killed, all volumes of its machine fail.
+  node: {}
+  diskless: {}
+  devices: {}
+  agent: {}
 
 # kubelet's --root-dir.
 kubeletDir: /var/lib/kubelet

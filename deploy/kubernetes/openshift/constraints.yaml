@@ -56,7 +56,7 @@ apiVersion: security.openshift.io/v1
 kind: SecurityContextConstraints
 metadata:
   name: isthmus-operator
-users: ["system:serviceaccount:isthmus-system:isthmus-operator"]
+users: ["system:serviceaccount:isthmus-system:isthmus-operator", "system:serviceaccount:isthmus-system:isthmus-uninstall"]
 priority: 0
 allowHostNetwork: true
 allowHostPorts: false

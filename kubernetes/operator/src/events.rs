@@ -1,12 +1,11 @@
 //! Kubernetes events, which `kubectl describe` shows. Each is also a line in the log.
 
 use crate::workers::subject;
-use isthmus_resources::kind::Kind;
 use isthmus_resources::{Cluster, times};
 use k8s_openapi::api::core::v1::{Event, EventSource};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt;
 use kube::api::{ObjectMeta, PostParams};
+use kube::{Resource, ResourceExt};
 
 /// Names that a message shows at most.
 const NAMES_MAX: usize = 5;
@@ -31,7 +30,7 @@ impl Severity {
 }
 
 /// Records an event. If that fails, the log still has it.
-pub async fn record<K: Kind>(
+pub async fn record<K: Resource<DynamicType = ()>>(
     cluster: &Cluster,
     object: &K,
     severity: Severity,

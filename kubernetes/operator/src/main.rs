@@ -4,10 +4,11 @@
 //!
 //! Reading order: [`server`] starts the controllers: [`domains`], [`pairs`], [`migrations`], [`schedules`], [`actions`], [`backups`], [`restores`] and [`volsync`].
 //! They share [`controller`], [`options`], [`site`], [`storage`], [`workers`], [`events`], [`leftovers`] and [`hook`].
-//! [`far`] is what they need for a pair with two storage clusters.
+//! [`far`] is what they need for a pair with two storage clusters. [`chart`] is for nodes that the Helm chart runs.
 
 mod actions;
 mod backups;
+mod chart;
 mod controller;
 mod domains;
 mod events;
@@ -65,6 +66,19 @@ enum Command {
     Run(Box<options::Options>),
     /// Print the custom resource definitions as YAML
     Crds,
+    /// Found or join a storage cluster, then run this machine's node; started by the Helm chart
+    #[command(hide = true)]
+    Node(Box<chart::entry::Options>),
+    /// Guard this machine's node against rollouts and drains; started by the Helm chart
+    #[command(hide = true)]
+    Agent(chart::release::Placement),
+    /// Stop the operator and remove its finalizers; started by helm uninstall
+    #[command(hide = true)]
+    Uninstall {
+        /// The release's namespace
+        #[arg(long, env = "POD_NAMESPACE")]
+        namespace: String,
+    },
 }
 
 fn main() -> ExitCode {
@@ -79,11 +93,14 @@ fn main() -> ExitCode {
 }
 
 fn act(arguments: Arguments) -> anyhow::Result<()> {
+    if !matches!(arguments.command, Command::Crds) {
+        start_log(arguments.log_format)?;
+    }
     match arguments.command {
-        Command::Run(options) => {
-            start_log(arguments.log_format)?;
-            server::run(*options)
-        }
+        Command::Run(options) => server::run(*options),
+        Command::Node(options) => chart::entry::run(&options),
+        Command::Agent(placement) => chart::agent::run(&placement),
+        Command::Uninstall { namespace } => chart::uninstall::run(&namespace),
         Command::Crds => {
             let mut text = String::new();
             for definition in isthmus_resources::definitions() {

@@ -77,6 +77,17 @@ impl Storage {
         Ok(decode(answer.await?)?.local_domain)
     }
 
+    /// The storage cluster's certificate authority, as PEM.
+    pub async fn authority(&self) -> Result<String, Error> {
+        let client = Arc::clone(&self.client);
+        blocking(move || {
+            client
+                .text_at_last(&endpoints::get_authority().path)
+                .map_err(explain)
+        })
+        .await
+    }
+
     /// The domains; without a majority, as some node knew them last.
     pub async fn domains(&self) -> Result<ClusterDomainsStatus, Error> {
         self.call(endpoints::list_domains()).await

@@ -26,7 +26,7 @@ pub mod controllers;
 mod images;
 mod jobs;
 mod names;
-mod object;
+pub mod object;
 mod parameters;
 mod receiving;
 mod repository;

@@ -1,8 +1,7 @@
 //! What the controllers and the periodic tasks share.
 
 use isthmus_resources::Error;
-use isthmus_resources::kind::Kind;
-use kube::ResourceExt;
+use kube::{Resource, ResourceExt};
 use std::fmt::Display;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -50,7 +49,7 @@ impl Complaint {
 }
 
 /// `Kind NAMESPACE/NAME`, for logs.
-pub fn subject<K: Kind>(object: &K) -> String {
+pub fn subject<K: Resource<DynamicType = ()>>(object: &K) -> String {
     let namespace = object
         .namespace()
         .map(|name| name + "/")

@@ -1,5 +1,6 @@
 //! `docs/kubernetes/kubernetes.md`, run as written, while PostgreSQL commits rows. Every confirmed row must survive each step.
 
+mod chart;
 mod database;
 mod regions;
 mod rig;

@@ -9,6 +9,24 @@
       {{- include "isthmus.operator" (dict "container" . "values" $.values.operator) }}
     {{- end }}
   {{- end }}
+
+  {{- $keys := dict "isthmus-csi-controller" "controller" "isthmus-csi-node" "csiNode" }}
+  {{- $own := get (.values.pods | default dict) (get $keys .name | default (trimPrefix "isthmus-" .name)) | default dict }}
+  {{- range $field, $value := pick $own "tolerations" "priorityClassName" }}
+    {{- $_ := set $pod $field $value }}
+  {{- end }}
+  {{- $sidecars := .values.sidecars | default dict }}
+  {{- range $container := concat $pod.containers ($pod.initContainers | default list) }}
+    {{- with ternary $own.resources $sidecars.resources (eq $container.image $.image) }}
+      {{- $_ := set $container "resources" . }}
+    {{- end }}
+    {{- with get ($sidecars.images | default dict) $container.name }}
+      {{- $_ := set $container "image" . }}
+    {{- end }}
+    {{- with $.values.image.pullPolicy }}
+      {{- $_ := set $container "imagePullPolicy" . }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 
 {{- /* The same for the operator's container. */}}

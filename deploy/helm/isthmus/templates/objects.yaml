@@ -1,5 +1,5 @@
 {{- /*
-The chart has no manifests of its own. `kubernetes` is a link to deploy/kubernetes: this renders the files that its
+`kubernetes` is a link to deploy/kubernetes: this renders the files that its
 kustomization lists, with the values applied. Helm makes the namespace, and installs the definitions from crds/.
 Each enabled option adds the files and patches of its kustomize component.
 */}}
@@ -10,7 +10,8 @@ Each enabled option adds the files and patches of its kustomize component.
 {{- if not .Values.operator.enabled }}
   {{- $skipped = concat $skipped (list "operator.yaml" "operator-rbac.yaml" "pair-rbac.yaml" "applications-rbac.yaml" "volsync-rbac.yaml" "backups-rbac.yaml") }}
 {{- end }}
-{{- $image := print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) }}
+{{- $image := include "isthmus.image" . }}
+{{- $nodes := include "isthmus.nodes" . | fromYaml }}
 {{- $kustomization := .Files.Get "kubernetes/kustomization.yaml" | fromYaml }}
 {{- $files := required "the link `kubernetes` is broken: use the chart in its source tree, or `helm package` it there" $kustomization.resources }}
 {{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
@@ -22,7 +23,7 @@ Each enabled option adds the files and patches of its kustomize component.
 {{- $clusterKinds := list "CSIDriver" "ClusterRole" "ClusterRoleBinding" "SecurityContextConstraints" "SnapshotMetadataService" }}
 
 {{- range $file := $files }}
-{{- if not (has $file $skipped) }}
+{{- if not (or (has $file $skipped) (and $nodes.site (eq $nodes.role "witness"))) }}
   {{- $text := $.Files.Get (print "kubernetes/" $file) }}
   {{- $text = replace "namespace: isthmus-system" (print "namespace: " (quote $.Release.Namespace)) $text }}
   {{- $text = replace "serviceaccount:isthmus-system:" (print "serviceaccount:" $.Release.Namespace ":") $text }}
@@ -38,7 +39,14 @@ Each enabled option adds the files and patches of its kustomize component.
       {{- $_ := set $object.metadata "namespace" $.Release.Namespace }}
     {{- end }}
     {{- with dig "spec" "template" "spec" nil $object }}
-      {{- include "isthmus.pod" (dict "pod" . "values" $.Values) }}
+      {{- if $nodes.site }}
+        {{- include "isthmus.besideNodes" (dict "pod" . "nodes" $nodes "image" $image) }}
+      {{- end }}
+      {{- include "isthmus.pod" (dict "pod" . "name" $object.metadata.name "image" $image "values" $.Values) }}
+    {{- end }}
+    {{- if and (has $object.kind (list "ServiceAccount" "Secret")) (hasPrefix "isthmus-pair" $object.metadata.name) }}
+      {{- /* The other cluster's ClusterPairs hold this token. Without the release it has no rights. */}}
+      {{- $_ := set $object.metadata "annotations" (merge (dict "helm.sh/resource-policy" "keep") ($object.metadata.annotations | default dict)) }}
     {{- end }}
     {{- if and (eq $file "controller.yaml") ($.Values.controller).replicas }}
       {{- $_ := set $object.spec "replicas" (int $.Values.controller.replicas) }}

@@ -17,7 +17,7 @@ pub struct Rig {
     pub destination: Host,
     /// The witness, and the administrator's workstation with the contexts `source` and `destination`.
     pub desk: Host,
-    _switch: Namespace,
+    switch: Namespace,
     /// Every host has it at `/shared`.
     pub folder: TempDir,
 }
@@ -43,7 +43,37 @@ impl Rig {
         })
     }
 
-    fn start_with(install_storage: fn(&Rig)) -> Rig {
+    /// Two Kubernetes clusters without any of Isthmus. Only the desk has the package.
+    pub fn start_empty() -> Rig {
+        let rig = Rig::boot();
+        rig.desk.run(&format!(
+            "ln ../isthmus* .; {}",
+            page("start/install", "package")
+        ));
+        rig.start_kubernetes("");
+        // The hosts share a kernel, and the driver knows its loop devices by the paths of their files.
+        rig.desk.run(&format!(
+            "cp -r ../deploy .; sed -i '/--attach-dir=/s/$/-{}-$(NODE_NAME)/' deploy/kubernetes/node.yaml",
+            std::process::id()
+        ));
+        rig
+    }
+
+    /// Another machine of the source's Kubernetes cluster. Drop it before the rig.
+    pub fn add_machine(&self, name: &'static str, address: &str) -> Host {
+        let programs = test_kubernetes::programs();
+        let host = Host::boot_with(
+            name,
+            address,
+            &self.switch,
+            self.folder.path(),
+            programs.parent(),
+        );
+        host.run(&format!("../node {address} source 10.0.1.10"));
+        host
+    }
+
+    fn boot() -> Rig {
         let (folder, switch) = (scratch::folder(true), host::switch());
         fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
         build(folder.path());
@@ -52,13 +82,17 @@ impl Rig {
             let address = format!("10.0.{site}.10");
             Host::boot_with(name, &address, &switch, folder.path(), programs.parent())
         });
-        let rig = Rig {
+        Rig {
             source,
             destination,
             desk,
-            _switch: switch,
+            switch,
             folder,
-        };
+        }
+    }
+
+    fn start_with(install_storage: fn(&Rig)) -> Rig {
+        let rig = Rig::boot();
         for host in [&rig.source, &rig.destination, &rig.desk] {
             host.run(&format!(
                 "ln ../isthmus* .; {}",
@@ -79,22 +113,26 @@ impl Rig {
         self.desk.until("domain-ctl status | grep ^OK");
     }
 
-    fn install_kubernetes(&self) {
-        let sites = [
+    fn sites(&self) -> [(&Host, &'static str, &'static str); 2] {
+        [
             (&self.source, "10.0.1.10", "source"),
             (&self.destination, "10.0.2.10", "destination"),
-        ];
+        ]
+    }
+
+    /// Also runs the script on both machines.
+    fn start_kubernetes(&self, script: &str) {
         thread::scope(|scope| {
-            for (host, address, context) in sites {
-                scope.spawn(move || {
-                    host.run(&format!(
-                        "../node {address} {context}; {}",
-                        page("kubernetes/kubernetes", "user")
-                    ))
-                });
+            for (host, address, context) in self.sites() {
+                scope.spawn(move || host.run(&format!("../node {address} {context}; {script}")));
             }
         });
         self.desk.run("mkdir ~/.kube; KUBECONFIG=../a1/source:../b1/destination kubectl config view --flatten >~/.kube/config");
+    }
+
+    fn install_kubernetes(&self) {
+        self.start_kubernetes(&page("kubernetes/kubernetes", "user"));
+        let sites = self.sites();
         for (host, _, context) in sites {
             // The hosts share a kernel, and the driver knows its loop devices by the paths of their files.
             self.desk.run(&format!(

@@ -1,0 +1,390 @@
+//! `docs/kubernetes/chart.md`, run as written with Helm, while PostgreSQL commits rows. Every confirmed row must survive each step.
+
+use super::database::Database;
+use super::rig::Rig;
+use std::thread;
+use tests::host::{Host, page};
+
+const SOURCE: &str = "kubectl --context source -n isthmus-system";
+const DESTINATION: &str = "kubectl --context destination -n isthmus-system";
+const BLUE: &str = "kubectl --context source -n blue";
+/// The desk is the witness, so its own node answers.
+const HEALTHY: &str = "domain-ctl get cds | grep InSync.*InSync; domain-ctl status >status; ! grep -i maintenance status";
+const PAIRED: &str = "domain-ctl get clusterpair -n blue --context source | grep Ready";
+
+fn commands(name: &str) -> String {
+    page("kubernetes/chart", name).replace("ssh root@w1 ", "")
+}
+
+/// Runs a step, checks the rows, and prints the longest pause between two of them.
+fn measure(
+    rig: &mut Rig,
+    database: &Database,
+    name: &str,
+    context: &str,
+    step: impl FnOnce(&mut Rig),
+) {
+    let before = database.noted().lines().count();
+    step(rig);
+    database.check_at(rig, context);
+    let noted = database.noted();
+    let times = noted
+        .lines()
+        .skip(before - 1)
+        .filter_map(|it| it.rsplit('|').next()?.parse::<f64>().ok());
+    let times = Vec::from_iter(times);
+    let pause = times.windows(2).map(|it| it[1] - it[0]).fold(0.0, f64::max);
+    println!("RESULT {name}: no row lost, longest pause {pause:.1} s");
+}
+
+#[test]
+fn six_commands_lead_to_a_database_that_survives_its_clusters_life() {
+    let mut rig = Rig::start_empty();
+    let mut a2 = rig.add_machine("a2", "10.0.1.11");
+    for name in ["found", "token", "join", "witness", "claim", "pair"] {
+        rig.desk.run(&commands(name));
+    }
+    let database = Database::create(&rig);
+    database.check_at(&rig, "source");
+    rig.desk.until(HEALTHY);
+    rig.desk
+        .until("kubectl --context destination get -n blue statefulset/db pvc/data-db-0");
+
+    let mut worker = None;
+    measure(&mut rig, &database, "add a worker", "source", |rig| {
+        let a3 = worker.insert(rig.add_machine("a3", "10.0.1.12"));
+        rig.desk.until(&format!(
+            "{SOURCE} rollout status --timeout 10s daemonset/isthmus-csi-node"
+        ));
+        rig.desk
+            .until("domain-ctl get nodes | grep 'a3.site-a.*diskless'");
+        a3.run("cd /var/lib/isthmus/diskless/config/tls; test -e ca.pem; test ! -e ca-key.pem");
+    });
+    measure(&mut rig, &database, "move to the worker", "source", |rig| {
+        move_database(rig, "a3")
+    });
+    measure(&mut rig, &database, "upgrade", "source", upgrade);
+    measure(
+        &mut rig,
+        &database,
+        "drain both sites",
+        "source",
+        drain_both,
+    );
+    measure(
+        &mut rig,
+        &database,
+        "drain and remove the worker",
+        "source",
+        |rig| {
+            rig.desk.run(&commands("drain").replace("a2", "a3"));
+            worker.take();
+            rig.desk.run("kubectl --context source delete node a3");
+            rig.desk
+                .until("domain-ctl get nodes >nodes; ! grep a3 nodes");
+        },
+    );
+
+    measure(&mut rig, &database, "move to a2", "source", |rig| {
+        move_database(rig, "a2")
+    });
+    measure(&mut rig, &database, "lose a machine", "source", |rig| {
+        // It will return with another address.
+        a2.run("sed -i s/10.0.1.11/10.0.1.21/ /etc/systemd/system/kubelet.service; sed -i '/^ExecStartPre/i ExecStartPre=sh -c \"ip address flush dev eth0; ip address add 10.0.1.21/16 dev eth0\"' /etc/systemd/system/kubelet.service");
+        a2.power_off();
+        rig.desk.run("kubectl --context source taint node a2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute");
+        rig.desk.until(&format!(
+            "{BLUE} get pod db-0 -o wide | grep 'Running.* a1 '"
+        ));
+    });
+    measure(
+        &mut rig,
+        &database,
+        "it returns at another address",
+        "source",
+        |rig| {
+            a2.power_on();
+            rig.desk
+                .run("kubectl --context source taint node a2 node.kubernetes.io/out-of-service-");
+            rig.desk
+                .until("domain-ctl get nodes -o wide | grep 10.0.1.21:9540");
+            rig.desk.until(HEALTHY);
+        },
+    );
+    measure(&mut rig, &database, "move to a2 again", "source", |rig| {
+        move_database(rig, "a2")
+    });
+    measure(
+        &mut rig,
+        &database,
+        "shut a machine down",
+        "source",
+        |rig| shut_down(rig, &mut a2),
+    );
+
+    measure(&mut rig, &database, "lose a site", "destination", |rig| {
+        rig.desk.until(HEALTHY);
+        rig.source.power_off();
+        a2.power_off();
+        rig.desk.run(&page("kubernetes/kubernetes", "fail over"));
+    });
+    measure(&mut rig, &database, "fail back", "source", |rig| {
+        rig.source.power_on();
+        a2.power_on();
+        rig.desk.until(PAIRED);
+        rig.desk.run(&page("kubernetes/kubernetes", "fail back"));
+    });
+    measure(
+        &mut rig,
+        &database,
+        "back up, and restore beside it",
+        "source",
+        |rig| restore_a_backup(rig, &database),
+    );
+    measure(
+        &mut rig,
+        &database,
+        "uninstall and reinstall",
+        "source",
+        reinstall,
+    );
+}
+
+fn move_database(rig: &Rig, machine: &str) {
+    let others =
+        format!("kubectl --context source taint nodes -l kubernetes.io/hostname!={machine}");
+    rig.desk.run(&format!(
+        "{others} busy=yes:NoSchedule; {BLUE} delete pod db-0"
+    ));
+    rig.desk.until(&format!(
+        "{BLUE} get pod db-0 -o wide | grep 'Running.* {machine} '"
+    ));
+    rig.desk.run(&format!("{others} busy-"));
+}
+
+/// Both clusters at once. It also mounts a share for backups.
+fn upgrade(rig: &mut Rig) {
+    let lives = format!(
+        "{BLUE} get pod db-0 -o jsonpath='{{.metadata.uid}} {{..restartCount}} '; {SOURCE} get pods -l app=isthmus-devices -o name"
+    );
+    let (before, desk) = (rig.desk.run(&lives), &rig.desk);
+    desk.run("install -d -o 9540 /shared/backups");
+    let more = "=next --set 'nodes.hostPaths={/shared/backups}' --set 'operator.extraArgs={--nfs-share=files:/backups=/shared/backups}'";
+    let script = commands("upgrade").replace("=0.4.1", more);
+    thread::scope(|scope| {
+        scope.spawn(|| desk.run(&script));
+        scope.spawn(|| desk.run(&script.replace("source", "destination")));
+    });
+    for kubectl in [SOURCE, DESTINATION] {
+        desk.run(&format!("{kubectl} get pods -l app=isthmus-node -o jsonpath={{.items[*].spec.containers[*].image}} >images; grep :next images; ! grep :0.4 images"));
+    }
+    desk.until(HEALTHY);
+    assert_eq!(desk.run(&lives), before, "a mount was interrupted");
+    let turns = desk.run(
+        "domain-ctl get events | grep -oE 'is in maintenance for|ended the maintenance' | cut -c1",
+    );
+    assert_eq!(turns, "i\ne\n".repeat(3), "the nodes did not take turns");
+}
+
+fn drain_both(rig: &mut Rig) {
+    let (desk, source) = (&rig.desk, commands("drain"));
+    let destination = source.replace("source", "destination").replace("a2", "b1");
+    for (machine, script) in [("a2", &source), ("b1", &destination)] {
+        desk.run(&format!(
+            "({}; touch {machine}.drained) >{machine}.log 2>&1 &",
+            script.trim()
+        ));
+    }
+    desk.until("ls *.drained");
+    let [first, second] = match desk.run("ls *.drained").trim() {
+        "a2.drained" => [(SOURCE, "a2"), (DESTINATION, "b1")],
+        "b1.drained" => [(DESTINATION, "b1"), (SOURCE, "a2")],
+        both => panic!("{both}"),
+    };
+    desk.until(&format!(
+        "{} get events | grep 'DrainBlocked.*{}.*is in maintenance'",
+        second.0, first.1
+    ));
+    desk.until(&format!(
+        "[ $(grep -c 'disruption budget' {}.log) -ge 4 ]",
+        second.1
+    ));
+    desk.run(&format!(
+        "test ! -e {}.drained; {} uncordon {}",
+        second.1, first.0, first.1
+    ));
+    desk.until(&format!("test -e {}.drained", second.1));
+    desk.run(&format!("{} uncordon {}", second.0, second.1));
+    desk.until(HEALTHY);
+}
+
+/// Without a drain. All containers get SIGTERM at once, as they do with the cgroup driver `systemd`.
+fn shut_down(rig: &Rig, machine: &mut Host) {
+    let in_database = format!("{BLUE} exec db-0 -c server -- sh -c");
+    machine.run(
+        "mkdir -p /run/systemd/system/containerd.service.d; cd /run/systemd/system/containerd.service.d
+         printf '[Service]\\nKillMode=control-group\\n' >stop.conf; systemctl daemon-reload; systemctl is-active isthmus-devices",
+    );
+    rig.desk
+        .run(&format!("{in_database} 'seq 100000 >/data/unsynced'"));
+    println!("RESULT the shutdown took {:.0?}", machine.shut_down());
+    machine.power_on();
+    rig.desk.until(&format!("{in_database} true"));
+    rig.desk.run(&format!(
+        "{in_database} 'seq 100000 | cmp - /data/unsynced'"
+    ));
+}
+
+fn restore_a_backup(rig: &Rig, database: &Database) {
+    let last = database.noted().lines().last().unwrap().to_owned();
+    rig.desk.run(
+        "echo a long password >password; create='domain-ctl --context source -n kube-system create'
+         $create backuplocation share --nfs files:/backups --path blue --password-file password --wait
+         $create applicationbackup once -b share --namespaces blue --wait
+         $create applicationrestore back -l share -b once --namespaceMapping blue:green --wait",
+    );
+    let green = "kubectl --context source -n green";
+    rig.desk.until(&format!(
+        "{green} exec db-0 -c client -- psql -qAtc 'table rows' | grep -F '{last}'"
+    ));
+    rig.desk
+        .run("kubectl --context source delete namespace green");
+}
+
+fn reinstall(rig: &mut Rig) {
+    let cluster =
+        "domain-ctl whoami -o json | grep cluster_id; domain-ctl get nodes | cut -d' ' -f1";
+    let finalizers = "kubectl --context source get applicationbackups,applicationrestores,actions -A -o jsonpath={..finalizers}";
+    let before = rig.desk.run(cluster);
+    assert!(rig.desk.run(finalizers).contains("isthmus.dev/"));
+    rig.desk.run(&commands("uninstall"));
+    rig.desk.until(&format!(
+        "{SOURCE} get pods -o name >pods; grep isthmus-devices pods; ! grep -v isthmus-devices pods"
+    ));
+    assert_eq!(rig.desk.run(finalizers), "");
+    rig.desk.run(&commands("found"));
+    rig.desk.until(HEALTHY);
+    assert_eq!(rig.desk.run(cluster), before);
+    rig.desk.until(PAIRED);
+    rig.desk.until(&format!("{finalizers} | grep isthmus.dev/"));
+}
+
+#[test]
+fn mistakes_are_events_on_the_pod_and_a_second_cluster_is_never_founded() {
+    let rig = Rig::start_empty();
+    let desk = &rig.desk;
+    // A later --set wins.
+    let with = |name: &str, more: &str| {
+        let script = commands(name)
+            .replace("helm install", "helm upgrade --install")
+            .replace("--wait", "");
+        desk.run(&format!(
+            "{} --set controller.replicas=1 {more}",
+            script.replace("{a1,a2}", "{a1}").trim()
+        ));
+    };
+    let expect = |kubectl: &str, words: &str| {
+        desk.until(&format!(
+            "{kubectl} get events --field-selector type=Warning | grep 'pod/isthmus-node-.*{words}'"
+        ));
+    };
+    let ctl = format!("{SOURCE} exec daemonset/isthmus-agent -- domain-ctl");
+
+    with("found", "--set nodes.folder=/mnt/missing");
+    expect(SOURCE, "/mnt/missing is not a directory");
+    with("found", "--set 'nodes.newCluster.sites={site-a,site-a}'");
+    expect(SOURCE, "site name site-a is a duplicate");
+    rig.source
+        .run("test ! -e /mnt/missing; test -z \"$(find /var/lib/isthmus -type f)\"");
+    with("found", "--wait");
+
+    desk.run("echo nonsense >site-b.token");
+    with("join", "");
+    expect(DESTINATION, "not a join token");
+    desk.run(&commands("token").replace("--site site-b", "--site site-a"));
+    with("join", "");
+    expect(DESTINATION, "the token is for data nodes at site-a");
+    with("join", "--set nodes.site=site-a");
+    expect(
+        DESTINATION,
+        "another Kubernetes cluster already uses the site name site-a",
+    );
+    rig.source
+        .run("ip rule add pref 1 ipproto udp dport 9540 blackhole");
+    desk.run(&commands("token"));
+    with("join", "");
+    expect(DESTINATION, "UDP port 9540 is blocked");
+    rig.destination
+        .run("test -z \"$(find /var/lib/isthmus -type f)\"");
+    assert_eq!(desk.run(&format!("{ctl} get nodes")).lines().count(), 2);
+    rig.source.run("ip rule delete pref 1");
+    with("join", "--wait");
+
+    // Without a witness, stopping either node would stop kvdb.
+    with("found", "--set nodes.settings.scrub.mib_per_second=8");
+    expect(SOURCE, "kvdb would lose its majority");
+    desk.run(&commands("witness"));
+    desk.until(&format!("{SOURCE} exec daemonset/isthmus-node -- grep 'mib_per_second = 8' /etc/isthmus/isthmusd.toml"));
+
+    desk.run(&format!("{SOURCE} get secret isthmus-join-diskless -o jsonpath={{.data.token}} >old; domain-ctl revoke chart-diskless-site-a"));
+    desk.until(&format!(
+        "{SOURCE} get secret isthmus-join-diskless -o jsonpath={{.data.token}} >new; ! cmp old new"
+    ));
+
+    // The disk is not mounted, and nothing is left of the release.
+    desk.run(&format!(
+        "{}kubectl --context source delete namespace isthmus-system",
+        commands("uninstall")
+    ));
+    rig.source
+        .run("cd /var/lib/isthmus; mkdir away; mv config data away");
+    with("found", "");
+    expect(SOURCE, "No cluster is founded");
+    rig.source.run("cd /var/lib/isthmus; test -z \"$(find config data -type f)\"; mv away/config/* config; mv away/data/* data; chown 9540 data");
+    desk.until("domain-ctl get cds | grep InSync.*InSync; ! domain-ctl status | grep 'not answer'");
+    desk.until(&format!("{ctl} get nodes | grep b1.site-b"));
+}
+
+/// The cluster `destination` holds only the witness, and the desk is site-b.
+#[test]
+fn a_witness_runs_in_a_third_cluster_and_a_deleted_device_pod_flushes() {
+    let rig = Rig::start_empty();
+    let desk = &rig.desk;
+    let found = commands("found").replace("{a1,a2}", "{a1}");
+    desk.run(&format!("{} --set controller.replicas=1", found.trim()));
+    desk.run(&commands("witness").replace("witness --role witness", "site-b --role data"));
+    desk.run(&commands("token").replace("site-b --role data", "witness --role witness"));
+    let join = commands("join").replace("=site-b ", "=witness --set nodes.role=witness ");
+    desk.run(&format!("{} --skip-crds", join.trim()));
+    desk.run(&commands("claim"));
+    desk.until(HEALTHY);
+    desk.until("domain-ctl status --check");
+    rig.destination
+        .run("cd /var/lib/isthmus/config/tls; test -e ca.pem; test ! -e ca-key.pem");
+
+    // With site-b down, the witness is half of kvdb's majority.
+    desk.run("systemctl stop isthmusd");
+    let drain = commands("drain").replace("source", "destination");
+    desk.run(&format!(
+        "({}; touch drained) >log 2>&1 &",
+        drain.replace("a2", "b1").trim()
+    ));
+    desk.until(&format!(
+        "{DESTINATION} get events | grep 'DrainBlocked.*kvdb would lose its majority'"
+    ));
+    desk.run("test ! -e drained; systemctl start isthmusd");
+    desk.until("test -e drained");
+    desk.run(&format!("{DESTINATION} uncordon b1"));
+    desk.until(HEALTHY);
+
+    let (web, pod) = (
+        format!("{BLUE} exec deployment/web -- sh -c"),
+        format!("{BLUE} get pods -o name"),
+    );
+    desk.until(&format!("{web} 'seq 100000 >/data/unsynced'"));
+    let before = desk.run(&pod);
+    desk.run(&format!("{SOURCE} delete pod -l app=isthmus-devices"));
+    desk.until(&format!("{pod} >now; ! grep {} now", before.trim()));
+    desk.until(&format!("{web} true"));
+    desk.run(&format!("{web} 'seq 100000 | cmp - /data/unsynced'"));
+}
