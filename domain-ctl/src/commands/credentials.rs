@@ -159,6 +159,7 @@ fn joins(rights: &JoinRights) -> String {
     let (role, site) = (rights.role.as_str(), &rights.site);
     match rights.uses_left {
         None => format!("add {role} nodes at {site}"),
+        Some(0) => format!("used up: added {role} nodes at {site}"),
         Some(1) => format!("add 1 {role} node at {site}"),
         Some(uses) => format!("add {uses} {role} nodes at {site}"),
     }

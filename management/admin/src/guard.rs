@@ -15,7 +15,7 @@ use crate::guard::caller::{Caller, Refused};
 use crate::input::{self, AUTHENTICATED_HEADER};
 use crate::server::Connection;
 use crate::visitors::denials::Denials;
-use crate::visitors::judgement::Denied;
+use crate::visitors::judgement::{Denied, Presented};
 use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::{ConnectInfo, Request, State};
@@ -79,7 +79,9 @@ pub async fn admit(
         connection.set_trusted(found.is_ok());
         let token = found.map_err(|refused| guard.refuse(&head, &connection, refused))?;
         head.extensions.insert(token);
-        return Ok(next.run(Request::from_parts(head, body)).await);
+        let response = next.run(Request::from_parts(head, body)).await;
+        guard.note_refused_join(token, &response);
+        return Ok(response);
     }
     if roles::is_for_peers(&head) {
         let found = guard.holders.identify_peer(&head, &connection).await;
@@ -197,6 +199,22 @@ impl Guard {
         let caller = caller?;
         caller.check(needed, "this request")?;
         Ok(Some(caller))
+    }
+
+    /// A second use of a token is the main sign of its theft.
+    fn note_refused_join(&self, token: Presented, response: &Response) {
+        let error = response.extensions().get::<ApiError>();
+        if let Some(error) = error.filter(|_| response.status().is_client_error()) {
+            let catalog = self.cluster.local();
+            let credential = catalog.access.credentials.get(&token.fingerprint);
+            let denied = Denied {
+                holder: credential.map(|it| it.holder.clone()),
+                from: token.from,
+                why: error.error.clone(),
+            };
+            self.denials
+                .note(format!("POST {}", endpoints::join_cluster::PATH), denied);
+        }
     }
 
     fn refuse(&self, head: &Parts, connection: &Connection, refused: Refused) -> HttpError {

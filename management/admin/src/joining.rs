@@ -114,7 +114,7 @@ impl Handler for endpoints::get_readiness {
             NodeMembership::Member => Ok(NodeMembership::Member),
             NodeMembership::Removed => Err(HttpError::unavailable(ApiError::new(
                 "this node was removed from the cluster",
-            ))),
+            ).next("to use its machine again, stop the node, erase its data and configuration, and join with a new token"))),
             NodeMembership::Starting => Err(HttpError::unavailable(
                 ApiError::new("the cluster has not registered this node's start yet")
                     .next("see domain-ctl status"),

@@ -85,7 +85,7 @@ impl Handler for endpoints::end_stop_permit {
         let cause = call.cause(&self.query.reason)?;
         let catalog = api.cluster.confirmed(DECIDED_WITHIN).await?;
         let node = node_named(&catalog, &self.name)?;
-        if catalog.stop_permits.contains(&node) {
+        if catalog.stop_permits.contains_key(&node) {
             propose(
                 &api,
                 call.id,

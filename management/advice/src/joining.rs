@@ -83,7 +83,7 @@ pub fn check(
         Some(node) => Err(Rejection::conflict(
             ApiError::new(format!("another Kubernetes cluster already uses the site name {}", rights.site))
                 .because(format!("it runs node {}, and nothing can fail over within one site", node.name))
-                .next("use this cluster's own site and a token for it; if both clusters are at one site, or this one replaces the other, set nodes.shareSite=true"),
+                .next("use this cluster's own site and a token for it; if both clusters are at one site, or this one replaces the other, set nodes.join.shareSite=true"),
         )),
     }
 }

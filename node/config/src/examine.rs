@@ -82,7 +82,7 @@ fn wrong_keys(table: &Table) -> Vec<String> {
             None if key.required => problems.push(missing(&key.name, &key.kind)),
             Some(value) => {
                 let right = match key.name.as_str() {
-                    "bootstrap" => value.is_bool(),
+                    "bootstrap" | "join_only" => value.is_bool(),
                     _ => value.is_str(),
                 };
                 if !right {

@@ -39,6 +39,9 @@ pub struct Config {
     /// cluster once all others respond and none belongs to one.
     #[serde(default)]
     pub bootstrap: bool,
+    /// The node only ever joins its cluster, and never forms one. `isthmusd init` and `isthmusd join` set this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub join_only: bool,
     /// The cluster.
     pub cluster: Cluster,
     /// Where the node listens.

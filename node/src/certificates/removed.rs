@@ -132,7 +132,7 @@ impl Removals {
         let node = &self.config.node;
         let reason = "it was removed from the cluster, and the other nodes refuse its certificate";
         let next = format!(
-            "stop {node}; to use its machine again, add it as a new node with isthmusd config new-node"
+            "stop {node}; to use its machine again, add it as a new node with isthmusd join or isthmusd config new-node"
         );
         problems::problem(node, NodeProblemKind::Removed, reason.to_owned(), next)
     }

@@ -45,6 +45,8 @@ pub struct Plan {
     left_out: BTreeSet<NodeId>,
     /// Whether the file says `bootstrap = true`.
     bootstrap: bool,
+    /// Whether it says `join_only = true`.
+    join_only: bool,
 }
 
 impl Plan {
@@ -78,12 +80,13 @@ impl Plan {
                 .collect(),
             left_out,
             bootstrap: config.bootstrap,
+            join_only: config.join_only,
         })
     }
 
     /// Lets the node found alone, as `bootstrap = true` does.
     pub fn allow_alone(&mut self) {
-        self.bootstrap = true;
+        (self.bootstrap, self.join_only) = (true, false);
     }
 
     /// Whether this node could found a cluster.
@@ -107,6 +110,11 @@ impl Plan {
     pub fn next(&self, me: Founder, heard: &BTreeMap<NodeId, Heard>, listened: bool) -> Next {
         if let Some(next) = self.cluster(heard) {
             return next;
+        }
+        if self.join_only {
+            return Next::Wait(
+                "its cluster, and never forms another: start the other nodes. If this node has a new address, and its file names none of them, add one as [[member]]".to_owned(),
+            );
         }
         let left_out = self.left_out(heard);
         let mut founders = self.founders.iter().filter(|node| !left_out.contains(node));

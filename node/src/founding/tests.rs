@@ -159,6 +159,17 @@ fn a_node_is_left_out_by_the_operators_word_only_while_it_is_silent() {
 }
 
 #[test]
+fn a_node_from_init_or_join_forms_a_cluster_only_by_its_permission() {
+    let mut alone = config("a1");
+    alone.members.retain(|member| member.name == "a1");
+    alone.join_only = true;
+    let mut plan = Plan::new(&alone, &[]).unwrap();
+    waits(&next(&plan, &[]), "never forms another");
+    plan.allow_alone();
+    assert_eq!(next(&plan, &[]), Next::Found);
+}
+
+#[test]
 fn a_file_that_names_no_other_node_makes_a_cluster_only_if_it_says_so() {
     let mut alone = config("a1");
     alone.members.retain(|member| member.name == "a1");

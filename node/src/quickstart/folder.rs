@@ -175,6 +175,7 @@ impl Folder {
     fn fresh(&self, name: &str) -> Config {
         let files = CertificateFiles::in_folder(Path::new("tls"), name);
         Config {
+            join_only: false,
             node: name.to_owned(),
             machine: None,
             data_dir: PathBuf::from(name),

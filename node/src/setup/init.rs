@@ -55,7 +55,9 @@ pub fn init(wanted: &Init) -> anyhow::Result<()> {
             found.node,
             found.cluster.name
         );
-        say("This machine already has a node, so no cluster was founded.\n")?;
+        say(
+            "This machine already has a node, so no cluster was founded, and the flags were not used.\n",
+        )?;
         return machine.start();
     }
     let config = configuration(wanted, &machine)?;

@@ -7,6 +7,7 @@ use super::layout::Part;
 use super::machine::{Machine, MachineFlags, Own};
 use super::ports::PEER_PORT;
 use super::{config_text, node_flag};
+use crate::standard_output::say;
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::Args;
 use isthmus_api::client::{
@@ -85,6 +86,8 @@ pub fn join(wanted: &Join) -> anyhow::Result<()> {
                 old.cluster.name,
                 old.cluster.id
             );
+            check_not_removed(wanted, &token, old)?;
+            say("This machine already has a node, so the token and the flags were not used.\n")?;
             return machine.start();
         }
     }
@@ -143,6 +146,19 @@ pub fn join(wanted: &Join) -> anyhow::Result<()> {
         .context("the node has joined, but is not installed yet; repeat this command")?;
     drop(lock);
     machine.start()
+}
+
+/// The cluster would admit a node of this name only if it has none. If it can't be asked, the node may still start.
+fn check_not_removed(wanted: &Join, token: &JoinToken, old: &Config) -> anyhow::Result<()> {
+    let mut request = request(wanted, &old.node, &old.listen, &KeyPair::generate()?);
+    request.peer_address = old.this_member().peer_address.to_string();
+    request.check_ports = false;
+    ensure!(
+        ask(&client(wanted, token)?, &request).is_err(),
+        "this machine still has the files of node {}, which the cluster has removed: erase its data and configuration (docs/operate/removing.md), and join again",
+        old.node
+    );
+    Ok(())
 }
 
 fn label(text: &str) -> Result<(String, String), &'static str> {

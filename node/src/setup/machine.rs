@@ -202,6 +202,7 @@ impl<'a> Machine<'a> {
             nbd_address: own.listen.nbd,
         });
         (config.node, config.listen) = (self.name.clone(), own.listen);
+        config.join_only = true;
         config.data_dir.clone_from(&self.flags.data_dir);
         config.api.local_users = Some(vec!["root".to_owned(), "@isthmus".to_owned()]);
         layout::name_certificates(&mut config, Path::new(""));

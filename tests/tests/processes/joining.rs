@@ -291,6 +291,7 @@ fn a_refused_join_changes_nothing_and_only_data_nodes_get_the_key() {
     machines.run(&format!("{with_good}; {with_good}"));
     machines.start("b1");
     machines.fails(&join("a2", "good"), "used up");
+    machines.until("domain-ctl get events | grep 'is used up'");
     assert!(
         machines
             .run("domain-ctl status")
@@ -352,7 +353,7 @@ fn nodes_return_with_another_address_an_empty_disk_or_after_their_removal() {
         flags("a1")
     ));
     machines.spawn("a1", &[]);
-    machines.until("grep 'waits for another node' a1.log");
+    machines.until("grep 'never forms another' a1.log");
     machines.spawn("b1", &[]);
     machines.start("w1");
     machines.start("c1");
@@ -371,6 +372,7 @@ fn nodes_return_with_another_address_an_empty_disk_or_after_their_removal() {
     let rejoin = format!("{} --rejoin", join("c1", "token"));
     machines.fails(&rejoin, "already has a node c1");
     machines.run("domain-ctl remove node c1");
+    machines.fails(&join("c1", "token"), "which the cluster has removed");
     machines.spawn("c1", &["--exit-if-removed"]);
     machines.until("grep 'error: this node was removed' c1.log");
     machines.stop("c1");

@@ -31,7 +31,12 @@ impl Catalog {
             })),
             AccessCommand::BeginRotation { authority } => access.begin_rotation(authority, now_ms),
             AccessCommand::AdvanceRotation { number, to } => {
-                access.advance_rotation(*number, *to, now_ms)
+                let outcome = access.advance_rotation(*number, *to, now_ms)?;
+                if *to == RotationStep::Done && matches!(outcome, Outcome::Audited(..)) {
+                    // A stolen token would otherwise get the new key.
+                    self.revoke_join_tokens(now_ms);
+                }
+                Ok(outcome)
             }
             AccessCommand::AgreeOnTime { at_ms } => {
                 let before = std::mem::replace(&mut access.agreed_ms, *at_ms);

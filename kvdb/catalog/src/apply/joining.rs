@@ -36,6 +36,14 @@ impl Catalog {
         (self.joining.tokens).retain(|id, _| credentials.contains_key(id));
     }
 
+    pub(super) fn revoke_join_tokens(&mut self, now_ms: u64) {
+        for id in self.joining.tokens.keys() {
+            if let Some(credential) = self.access.credentials.get_mut(id) {
+                credential.revoked_ms.get_or_insert(now_ms);
+            }
+        }
+    }
+
     fn invite_nodes(
         &mut self,
         token: Fingerprint,
@@ -100,7 +108,13 @@ impl Catalog {
             ));
         }
         if self.joined_by(joiner.attempt) == Some(joiner.node) {
-            // This refuses another name, domain or role.
+            let first = self.node_name(joiner.node);
+            if first != *name {
+                return refuse(format!(
+                    "this machine has begun to join as {first}: repeat with --name {first}"
+                ));
+            }
+            // This refuses another domain or role.
             return self.add_node(joiner.node, &joiner.entry(rights), rights.is_diskless);
         }
         if self.nodes.values().any(|it| it.name == *name) {

@@ -44,6 +44,8 @@ impl Catalog {
         if is_older && !Mutation::RestoreOnlyWhatWasSaved.is_on() {
             self.keep_data_of(held, &mut differences);
         }
+        // They may have been used or revoked since.
+        self.revoke_join_tokens(self.access.agreed_ms);
         self.generation = lineage.number();
         self.lineage = lineage.clone();
         if held.revision > self.revision {
@@ -66,9 +68,6 @@ impl Catalog {
         }
         self.upkeep = held.upkeep.clone();
         self.stop_permits = held.stop_permits.clone();
-        // A token does not get its uses back.
-        self.joining = held.joining.clone();
-        self.forget_dropped_tokens();
         for (name, saved) in self.repositories.clone() {
             // The newer catalog knows the backups and the damage since.
             if let Some(newer) = held

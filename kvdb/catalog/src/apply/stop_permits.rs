@@ -37,21 +37,24 @@ impl Catalog {
             let why = format!("volume {} would have no in-sync replica left", volume.name);
             return Err(Refusal::Invalid(why));
         }
-        let earlier_ms = self.upkeep.maintenance.get(&node).copied();
-        let is_permit = earlier_ms.is_none() || self.stop_permits.contains(&node);
-        let until_ms = until_ms.max(earlier_ms.unwrap_or(0));
-        let outcome = self.begin_maintenance(&[node].into(), until_ms, primaries, cause)?;
-        self.stop_permits.extend(is_permit.then_some(node));
+        let own_ms = self.stop_permits.get(&node);
+        let own_ms = *own_ms.or(self.upkeep.maintenance.get(&node)).unwrap_or(&0);
+        let outcome =
+            self.begin_maintenance(&[node].into(), until_ms.max(own_ms), primaries, cause)?;
+        self.stop_permits.insert(node, own_ms);
         Ok(outcome)
     }
 
     pub(super) fn extend_stop_permit(&mut self, node: NodeId, until_ms: u64) -> Outcome {
-        match (self.stop_permits.contains(&node), until_ms) {
-            (false, _) => Outcome::done(false),
-            (true, 0) => self.end_maintenance(|it, _| it == node),
-            (true, _) => {
-                Outcome::done(self.upkeep.maintenance.insert(node, until_ms) != Some(until_ms))
-            }
+        let Some(&own_ms) = self.stop_permits.get(&node) else {
+            return Outcome::done(false);
+        };
+        if (until_ms, own_ms) == (0, 0) {
+            return self.end_maintenance(|it, _| it == node);
         }
+        let lasts_ms = until_ms.max(own_ms);
+        let is_changed = self.upkeep.maintenance.insert(node, lasts_ms) != Some(lasts_ms);
+        let is_ended = until_ms == 0 && self.stop_permits.remove(&node).is_some();
+        Outcome::done(is_changed || is_ended)
     }
 }

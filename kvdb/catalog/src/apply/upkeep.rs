@@ -163,7 +163,7 @@ impl Catalog {
         self.upkeep
             .maintenance
             .retain(|node, until_ms| !ends(*node, *until_ms));
-        (self.stop_permits).retain(|node| self.upkeep.maintenance.contains_key(node));
+        (self.stop_permits).retain(|node, _| self.upkeep.maintenance.contains_key(node));
         audited(&news)
     }
 }

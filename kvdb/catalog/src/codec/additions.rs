@@ -95,7 +95,7 @@ struct FourthLevel {
     discarded_protections: BTreeMap<String, BTreeSet<u64>>,
     original_names: BTreeMap<SnapshotId, BTreeMap<VolumeId, String>>,
     taken_over_protections: BTreeMap<String, BTreeSet<u64>>,
-    stop_permits: BTreeSet<NodeId>,
+    stop_permits: BTreeMap<NodeId, u64>,
     join_tokens: BTreeMap<crate::Fingerprint, crate::JoinRights>,
     join_attempts: BTreeMap<NodeId, crate::Fingerprint>,
 }

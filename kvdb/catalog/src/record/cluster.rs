@@ -9,7 +9,7 @@ use crate::level::Level;
 use imbl::{OrdMap, Vector};
 use isthmus_engine::{DomainId, NodeId};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
 /// All that the cluster has agreed on. Each commit makes a clone, so clones share whatever grows with the number of volumes (decision 38).
@@ -60,8 +60,8 @@ pub struct Catalog {
     pub upkeep: super::Upkeep,
     /// The last intervals that volumes have spent at one site; at most [`Catalog::UNPROTECTED_MAX`]. Empty below level 4.
     pub unprotected: Vector<super::UnprotectedInterval>,
-    /// The nodes whose maintenance is a stop permit, and not an operator's own. Empty below level 4.
-    pub stop_permits: BTreeSet<NodeId>,
+    /// The nodes with a stop permit, and until when an operator's own maintenance lasts beneath it, or 0. Empty below level 4.
+    pub stop_permits: BTreeMap<NodeId, u64>,
     /// Who may add nodes.
     pub joining: super::Joining,
     /// Who may reach the cluster.

@@ -146,7 +146,7 @@ fn nobody_joins_after_an_expiry_or_a_revocation_or_during_a_rotation() {
 }
 
 #[test]
-fn a_restore_of_kvdb_gives_no_uses_back() {
+fn a_restore_of_kvdb_revokes_all_tokens() {
     let mut cluster = invited(1);
     let saved = cluster.catalog.clone();
     cluster.done(join(10, "b3", 1));
@@ -154,7 +154,27 @@ fn a_restore_of_kvdb_gives_no_uses_back() {
     let (restored, _) = saved
         .restored_over(held, held.cluster_id, &held.lineage)
         .unwrap();
-    assert_eq!(restored.joining.tokens[&TOKEN].uses_left, Some(0));
+    assert!(restored.access.credentials[&TOKEN].revoked_ms.is_some());
+}
+
+#[test]
+fn a_token_does_not_outlast_its_authority() {
+    use crate::RotationStep::{Done, Reissuing, Retiring};
+    let mut cluster = invited(1);
+    let authority = "new".to_owned();
+    cluster.done(Command::Access(AccessCommand::BeginRotation { authority }));
+    for to in [Reissuing, Retiring, Done] {
+        cluster.done(Command::Access(AccessCommand::AdvanceRotation {
+            number: 1,
+            to,
+        }));
+    }
+    assert!(
+        cluster
+            .refused(join(10, "b3", 1))
+            .to_string()
+            .contains("revoked")
+    );
 }
 
 #[test]

@@ -33,7 +33,7 @@ fn of_two_permits_that_were_planned_at_once_only_the_first_is_given() {
     );
     cluster.done(end(1));
     cluster.done(permit(3, &[]));
-    assert_eq!(cluster.catalog.stop_permits, nodes(&[3]));
+    assert_eq!(cluster.catalog.stop_permits, [(NodeId(3), 0)].into());
 }
 
 #[test]
@@ -51,18 +51,22 @@ fn the_last_in_sync_replica_gets_no_permit_whatever_the_plan_says() {
 
 #[test]
 fn ending_a_permit_leaves_an_operators_maintenance() {
-    let own = || {
+    let own = |until_ms| {
         Command::from(UpkeepCommand::BeginMaintenance {
             nodes: nodes(&[1]),
-            until_ms: 5000,
+            until_ms,
             primaries: Default::default(),
         })
     };
-    for commands in [[own(), permit(1, &[])], [permit(1, &[]), own()]] {
+    for (until_ms, commands) in [
+        (5000, [own(5000), permit(1, &[])]),
+        (5000, [permit(1, &[]), own(5000)]),
+        (500, [own(500), permit(1, &[])]),
+    ] {
         let mut cluster = at_level_four(Cluster::new());
         for command in commands.into_iter().chain([end(1)]) {
             cluster.done(command);
         }
-        assert_eq!(cluster.catalog.upkeep.maintenance[&NodeId(1)], 5000);
+        assert_eq!(cluster.catalog.upkeep.maintenance[&NodeId(1)], until_ms);
     }
 }

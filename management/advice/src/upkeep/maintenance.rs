@@ -179,7 +179,11 @@ pub(super) fn lost_majority(facts: &Facts, node: NodeId) -> Option<String> {
         *it != node && causes::can_vote(facts, *it) && !facts.catalog.is_in_maintenance(*it)
     });
     (voters.contains(&node.0) && left.count() * 2 <= voters.len()).then(|| {
-        "kvdb would lose its majority: start the other voters, or end their maintenance".to_owned()
+        let next = match voters.len() {
+            ..3 => "it needs three voters, so add a witness or start it",
+            _ => "start the other voters, or end their maintenance",
+        };
+        format!("kvdb would lose its majority: {next}")
     })
 }
 

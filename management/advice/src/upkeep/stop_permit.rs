@@ -18,7 +18,7 @@ pub fn plan(facts: &Facts, node: NodeId, is_restart: bool) -> Option<Command> {
         return None;
     }
     // A drained machine may stop at any time, so its permit outlasts new obstacles.
-    if catalog.stop_permits.contains(&node) {
+    if catalog.stop_permits.contains_key(&node) {
         return Some(UpkeepCommand::ExtendStopPermit(node, until_ms).into());
     }
     obstacles(facts, node, is_restart).is_empty().then(|| {
@@ -49,8 +49,10 @@ fn obstacles(facts: &Facts, node: NodeId, is_restart: bool) -> Vec<String> {
     }
     // A vote can move to any node of its site, so nodes of two sites never stop together.
     let others = catalog.stores_in_maintenance_beside(node).into_iter();
-    let others =
-        others.filter(|it| is_restart || catalog.domain_of(*it) != catalog.domain_of(node));
+    let others = others.filter(|it| {
+        !catalog.is_diskless(node)
+            && (is_restart || catalog.domain_of(*it) != catalog.domain_of(node))
+    });
     let volumes = catalog.volumes.iter().filter_map(|(id, volume)| {
         let harm = maintenance::harm(facts, node, *id, volume)?;
         (!is_restart || harm == Harm::NoReplica)

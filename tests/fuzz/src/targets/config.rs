@@ -76,6 +76,7 @@ impl Target for Configs {
             .collect();
         let own = random.below(3) + 1;
         let config = Config {
+            join_only: false,
             node: format!("node-{own}"),
             machine: None,
             data_dir: PathBuf::from(random.name()),
