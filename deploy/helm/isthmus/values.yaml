@@ -57,7 +57,8 @@ pods:
   controller: {}
   csiNode: {}
   operator: {}
-  # The rest only with nodes.site. Set no memory limit for `devices`: if it is killed, all volumes of its machine fail.
+  # The rest run only with nodes.site, and always tolerate every taint.
+  # Set no memory limit for `devices`: if it is killed, all volumes of its machine fail.
   node: {}
   diskless: {}
   devices: {}

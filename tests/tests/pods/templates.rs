@@ -60,13 +60,13 @@ fn each_role_has_its_own_pods() {
     for (role, expected) in [
         (
             "data",
-            "agent csi-controller csi-node devices diskless node operator uninstall",
+            "agent check-image csi-controller csi-node devices diskless node operator uninstall",
         ),
         (
             "diskless",
-            "agent csi-controller csi-node devices diskless operator uninstall",
+            "agent check-image csi-controller csi-node devices diskless operator uninstall",
         ),
-        ("witness", "agent node"),
+        ("witness", "agent check-image node"),
     ] {
         let rendered = render(&format!("nodes.site=one nodes.role={role}"));
         let names = Vec::from_iter(pods(&rendered).into_keys());
@@ -80,6 +80,10 @@ fn kubernetes_never_restarts_a_data_node_or_a_device_pod_by_itself() {
     for name in ["node", "devices"] {
         let strategy = &rendered[&format!("DaemonSet/isthmus-{name}")]["spec"]["updateStrategy"];
         assert_eq!(strategy["type"], "OnDelete");
+        let refused = helm_template(&format!(
+            "nodes.site=one pods.{name}.tolerations[0].key=ours"
+        ));
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("tolerate every taint"));
     }
 }
 
@@ -108,17 +112,21 @@ fn the_usual_values_reach_every_pod() {
         "devices",
         "agent",
     ];
-    let each = keys.map(|key| {
-        format!("pods.{key}.priorityClassName=high pods.{key}.tolerations[0].key=storage pods.{key}.resources.limits.cpu=3")
-    });
+    let each = keys
+        .map(|key| format!("pods.{key}.priorityClassName=high pods.{key}.resources.limits.cpu=3"));
     let rendered = render(&format!(
         "nodes.site=one image.repository=mirror/isthmus image.tag=next image.pullSecrets={{login}} image.pullPolicy=Never
-         sidecars.images.registrar=mirror/registrar sidecars.resources.limits.cpu=1 {}",
+         sidecars.images.registrar=mirror/registrar sidecars.resources.limits.cpu=1 {}
+         pods.controller.tolerations[0].key=ours pods.csiNode.tolerations[0].key=ours pods.operator.tolerations[0].key=ours",
         each.join(" ")
     ));
     for (name, pod) in pods(&rendered) {
         assert_eq!(pod["priorityClassName"], "high", "{name}");
-        assert_eq!(pod["tolerations"], json!([{"key": "storage"}]), "{name}");
+        let tolerations = match name {
+            "csi-controller" | "csi-node" | "operator" | "uninstall" => json!([{"key": "ours"}]),
+            _ => json!([{"operator": "Exists"}]),
+        };
+        assert_eq!(pod["tolerations"], tolerations, "{name}");
         assert_eq!(
             pod["imagePullSecrets"],
             json!([{"name": "login"}]),

@@ -21,6 +21,11 @@ The values of `nodes`, checked, as YAML. `helm upgrade --reuse-values` leaves ou
   {{- if and $nodes.machines (eq $nodes.role "diskless") }}
     {{- fail "nodes.role=diskless has no data machines: remove nodes.machines" }}
   {{- end }}
+  {{- range $name, $pod := pick (.Values.pods | default dict) "node" "diskless" "devices" "agent" }}
+    {{- if $pod.tolerations }}
+      {{- fail (printf "remove pods.%s.tolerations: these pods tolerate every taint, so that none stops a node or a mount. To leave out workers, set nodes.workerSelector" $name) }}
+    {{- end }}
+  {{- end }}
 
   {{- $label := "isthmus.node-restriction.kubernetes.io/data" }}
   {{- $data := list (dict "matchExpressions" (list (dict "key" $label "operator" "In" "values" (list "true")))) }}

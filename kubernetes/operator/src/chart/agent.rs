@@ -23,12 +23,15 @@ use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 const API: &str = "127.0.0.1:9440";
+const FORCE_DRAIN: &str = "To drain anyway, add --disable-eviction";
 const OWN_PERIOD: Duration = Duration::from_secs(2);
 const SHARED_PERIOD: Duration = Duration::from_secs(5);
 /// Each request for a permit asks all nodes, so a drained machine asks less often.
 const DRAINED_PERIOD: Duration = Duration::from_secs(20);
-/// A node whose port has been closed for this long is not running, so there is nothing to protect.
+/// A node whose port has been closed for this long is not running, so replacing its pod stops nothing.
 const DOWN_AFTER: Duration = Duration::from_secs(15);
+/// A node that runs for this long without being ready gets an event.
+const READY_WITHIN: Duration = Duration::from_secs(30);
 
 struct Agent<'a> {
     placement: &'a Placement,
@@ -36,10 +39,20 @@ struct Agent<'a> {
     storage: Storage,
 }
 
+/// The storage cluster's answer to a request for a permit.
+#[derive(PartialEq, Eq)]
+enum Stop {
+    Allowed,
+    /// Its primaries are still moving away.
+    Soon,
+    Refused,
+}
+
 /// What only saves work or measures time.
 #[derive(Default)]
 struct Memory {
     closed_since: Option<Instant>,
+    unready_since: Option<Instant>,
     /// When the guard was last lifted under a permit.
     drained_at: Option<Instant>,
     has_no_permit: bool,
@@ -93,7 +106,8 @@ impl Agent<'_> {
             .is_some_and(|it| it.elapsed() >= DOWN_AFTER);
         let is_cordoned = release::is_cordoned(&machine);
         memory.drained_at.take_if(|_| !is_cordoned);
-        let is_guarded = match is_cordoned && (is_down || memory.drained_at.is_some()) {
+        let has_no_node = is_down && !founding::is_installed(&machine);
+        let is_guarded = match is_cordoned && (has_no_node || memory.drained_at.is_some()) {
             true => guard::lift(release, name).await.map(|()| false)?,
             false => guard::ensure(release, &agent).await?,
         };
@@ -106,8 +120,21 @@ impl Agent<'_> {
         if is_outdated && is_down {
             return release.delete(pod).await;
         }
+        if is_down && is_guarded && is_cordoned {
+            let why = format!(
+                "this node does not run, and may have the only in-sync replica of a volume: see domain-ctl status. {FORCE_DRAIN}"
+            );
+            memory
+                .warning
+                .show(release, pod, "DrainBlocked", &why)
+                .await;
+        }
         if is_refused || pod.metadata.deletion_timestamp.is_some() {
+            memory.unready_since = None;
             return Ok(());
+        }
+        if !is_cordoned && !is_outdated {
+            self.explain_unready(pod, memory).await;
         }
 
         let is_drain_due = is_cordoned
@@ -115,57 +142,71 @@ impl Agent<'_> {
                 .drained_at
                 .is_none_or(|it| it.elapsed() >= DRAINED_PERIOD);
         if is_drain_due {
-            memory.drained_at = self.may_stop(pod, false, memory).await?.then(Instant::now);
+            let stop = self.ask(pod, false, memory).await?;
+            memory.drained_at = (stop == Stop::Allowed).then(Instant::now);
         }
         if is_outdated {
-            if let Some(why) = self.why_not_updated(&pods, newest.as_ref()).await? {
-                memory
-                    .warning
-                    .show(release, pod, "UpdateBlocked", &why)
-                    .await;
-            } else if memory.drained_at.is_some_and(|_| is_drain_due)
-                || self.may_stop(pod, true, memory).await?
-            {
-                tracing::info!(pod = pod.name_any(), "replacing the outdated pod");
-                release.delete(pod).await?;
+            let stop = match self.why_not_updated(&pods, newest.as_ref()).await? {
+                Some(why) => {
+                    memory
+                        .warning
+                        .show(release, pod, "UpdateBlocked", &why)
+                        .await;
+                    Stop::Refused
+                }
+                None if is_drain_due && memory.drained_at.is_some() => Stop::Allowed,
+                None => self.ask(pod, true, memory).await?,
+            };
+            match stop {
+                Stop::Allowed => {
+                    tracing::info!(pod = pod.name_any(), "replacing the outdated pod");
+                    return release.delete(pod).await;
+                }
+                Stop::Soon => return Ok(()),
+                // Two nodes that kept their permits from a drain would wait for each other.
+                Stop::Refused => {}
             }
-        } else if !is_cordoned
-            && !memory.has_no_permit
-            && is_guarded
-            && newest.is_some()
-            && release::is_ready(pod)
-        {
-            let reason = "its pod is up to date, and its machine is not cordoned".to_owned();
+        }
+        let is_in_service = !is_cordoned && is_guarded && release::is_ready(pod);
+        if is_in_service && newest.is_some() && !memory.has_no_permit {
+            let reason = "its pod runs, and its machine is not cordoned".to_owned();
+            let name = self.own_name().await?;
             self.storage
-                .call(endpoints::end_stop_permit(
-                    &self.own_name().await?,
-                    &ReasonQuery { reason },
-                ))
+                .call(endpoints::end_stop_permit(&name, &ReasonQuery { reason }))
                 .await?;
             memory.has_no_permit = true;
-            memory.warning.clear();
+            if !is_outdated {
+                memory.warning.clear();
+            }
         }
         Ok(())
     }
 
+    /// The readiness probe's own event gives no reason.
+    async fn explain_unready(&self, pod: &Pod, memory: &mut Memory) {
+        let since = memory.unready_since.unwrap_or_else(Instant::now);
+        memory.unready_since = (!release::is_ready(pod)).then_some(since);
+        if memory
+            .unready_since
+            .is_some_and(|it| it.elapsed() >= READY_WITHIN)
+            && let Err(error) = self.storage.call(endpoints::get_readiness()).await
+        {
+            memory
+                .warning
+                .show(&self.release, pod, "NodeNotReady", &error.to_string())
+                .await;
+        }
+    }
+
     /// Asks for a permit, and reports a refusal on the node's pod.
-    async fn may_stop(
-        &self,
-        pod: &Pod,
-        is_restart: bool,
-        memory: &mut Memory,
-    ) -> Result<bool, Error> {
+    async fn ask(&self, pod: &Pod, is_restart: bool, memory: &mut Memory) -> Result<Stop, Error> {
         let (reason, event, force) = match is_restart {
             true => (
                 "its pod is updated",
                 "UpdateBlocked",
                 "To update it anyway, delete this pod",
             ),
-            false => (
-                "its machine is cordoned",
-                "DrainBlocked",
-                "To drain anyway, add --disable-eviction",
-            ),
+            false => ("its machine is cordoned", "DrainBlocked", FORCE_DRAIN),
         };
         memory.has_no_permit = false;
         let (name, reason) = (self.own_name().await?, reason.to_owned());
@@ -177,7 +218,8 @@ impl Agent<'_> {
             ))
             .await
         {
-            Ok(permit) if permit.obstacles.is_empty() => return Ok(permit.may_stop),
+            Ok(permit) if permit.may_stop => return Ok(Stop::Allowed),
+            Ok(permit) if permit.obstacles.is_empty() => return Ok(Stop::Soon),
             Ok(permit) => crate::events::some_of(&permit.obstacles),
             Err(error) => error.to_string(),
         };
@@ -190,7 +232,7 @@ impl Agent<'_> {
                 &format!("node {name} can't stop yet: {why}. {force}"),
             )
             .await;
-        Ok(false)
+        Ok(Stop::Refused)
     }
 
     /// A rollout ends at the first node that it breaks.

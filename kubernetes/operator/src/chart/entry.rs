@@ -113,9 +113,9 @@ async fn prepare(options: &Options) -> anyhow::Result<()> {
         },
         ..Pod::default()
     };
-    let (mut warning, mut tries, mut invitations) = (Warning::default(), 0, 0);
+    let (mut warning, mut tries, mut to_invite) = (Warning::default(), 0, 0);
     loop {
-        match attempt(options, &release, &mut invitations).await {
+        match attempt(options, &release, &mut to_invite).await {
             Ok(()) => return Ok(()),
             Err(Delay::Usual(why)) if tries < QUIET_TRIES => tracing::info!(why, "waiting"),
             Err(Delay::Usual(why)) => warning.show(&release, &pod, "NodeNotStarted", &why).await,
@@ -130,11 +130,7 @@ async fn prepare(options: &Options) -> anyhow::Result<()> {
     }
 }
 
-async fn attempt(
-    options: &Options,
-    release: &Release,
-    invitations: &mut usize,
-) -> Result<(), Delay> {
+async fn attempt(options: &Options, release: &Release, to_invite: &mut usize) -> Result<(), Delay> {
     let placement = &options.placement;
     if Path::new(HOSTS_STORE).exists() {
         return Err(anyhow::anyhow!(
@@ -150,8 +146,11 @@ async fn attempt(
     }
     if !Path::new(CONFIG).exists() {
         let course = match &options.new_cluster {
-            Some(_) => Some(founding::decide(release, placement).await?),
-            None => None,
+            // A token proves that the cluster exists, even if this site has been rebuilt on new machines.
+            Some(_) if invitations(options, release).await?.is_empty() => {
+                Some(founding::decide(release, placement).await?)
+            }
+            _ => None,
         };
         match course {
             None => join(options, release).await?,
@@ -173,13 +172,18 @@ async fn attempt(
                 init.args(&options.init_argument)
                     .arg("--")
                     .args(&options.new_cluster);
-                execute(init, String::new()).await?;
-                *invitations = others;
+                *to_invite = others;
+                let outcome = execute(init, String::new()).await;
+                if !Path::new(CONFIG).exists() {
+                    *to_invite = 0;
+                    founding::give_way(release, &placement.machine).await?;
+                }
+                outcome?;
             }
         }
     }
     if !placement.is_diskless() && !Path::new(STORE).exists() {
-        founding::report_installed(release, &placement.machine, *invitations).await?;
+        founding::report_installed(release, &placement.machine, *to_invite).await?;
     }
     let mut adapt = Command::new("isthmusd");
     adapt.args(["config", "adapt", "--address", &options.address]);

@@ -54,6 +54,12 @@ pub async fn decide(release: &Release, placement: &Placement) -> Result<Course, 
     Ok(decided)
 }
 
+/// Lets another machine found the cluster, after this one has failed to.
+pub async fn give_way(release: &Release, machine: &str) -> Result<(), Error> {
+    let metadata = json!({"annotations": {FOLDER: EMPTY}});
+    release.mark(machine, metadata).await
+}
+
 /// Records that this machine has a node. That must be known before the node first starts.
 pub async fn report_installed(
     release: &Release,
@@ -113,7 +119,7 @@ fn course(placement: &Placement, machines: &[Node]) -> Course {
         .find(|it| state(it) != Some(EMPTY) || it.name_any() < placement.machine)
     {
         Some(node) => Course::Wait(format!(
-            "machine {} founds it: see its pod",
+            "machine {0} founds it: see its pod. If it has none, and its folder is empty, run kubectl annotate node {0} {FOLDER}-",
             node.name_any()
         )),
         None => Course::Found(others.len()),

@@ -59,7 +59,8 @@ pub async fn ensure(release: &Release, agent: &Pod) -> Result<bool, Error> {
             "priorityClassName": like.priority_class_name,
             "imagePullSecrets": like.image_pull_secrets,
             "securityContext": like.security_context,
-            "tolerations": [{"operator": "Exists"}],
+            // Autoscalers don't wait for a pod that tolerates the taint by which they empty a machine.
+            "tolerations": [{"operator": "Exists", "effect": "NoExecute"}],
             "containers": [{
                 "name": "guard",
                 "image": container.image,

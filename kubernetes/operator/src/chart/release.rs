@@ -9,6 +9,7 @@ use kube::core::NamespaceResourceScope;
 use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
@@ -146,22 +147,22 @@ impl Release {
 
 /// Puts a lasting trouble on a pod as an event: when it begins or changes, and now and then.
 #[derive(Default)]
-pub struct Warning(Option<(String, Instant)>);
+pub struct Warning(BTreeMap<&'static str, (String, Instant)>);
 
 impl Warning {
-    pub async fn show(&mut self, release: &Release, pod: &Pod, reason: &str, text: &str) {
+    pub async fn show(&mut self, release: &Release, pod: &Pod, reason: &'static str, text: &str) {
         if self
             .0
-            .as_ref()
+            .get(reason)
             .is_none_or(|(last, at)| last != text || at.elapsed() > WARNING_REPEATED)
         {
-            self.0 = Some((text.to_owned(), Instant::now()));
+            self.0.insert(reason, (text.to_owned(), Instant::now()));
             events::record(&release.cluster, pod, Severity::Warning, reason, text).await;
         }
     }
 
     pub fn clear(&mut self) {
-        self.0 = None;
+        self.0.clear();
     }
 }
 

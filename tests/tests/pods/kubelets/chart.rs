@@ -63,6 +63,9 @@ fn six_commands_lead_to_a_database_that_survives_its_clusters_life() {
     measure(&mut rig, &database, "move to the worker", "source", |rig| {
         move_database(rig, "a3")
     });
+    measure(&mut rig, &database, "refused upgrades", "source", |rig| {
+        refuse_upgrades(rig)
+    });
     measure(&mut rig, &database, "upgrade", "source", upgrade);
     measure(
         &mut rig,
@@ -78,10 +81,13 @@ fn six_commands_lead_to_a_database_that_survives_its_clusters_life() {
         "source",
         |rig| {
             rig.desk.run(&commands("drain").replace("a2", "a3"));
+            rig.desk.until(&format!(
+                "{BLUE} get pod db-0 -o wide | grep 'Running.* a[12] '"
+            ));
             worker.take();
             rig.desk.run("kubectl --context source delete node a3");
             rig.desk
-                .until("domain-ctl get nodes >nodes; ! grep a3 nodes");
+                .until("domain-ctl get nodes >nodes; ! grep ^a3 nodes");
         },
     );
 
@@ -160,6 +166,29 @@ fn move_database(rig: &Rig, machine: &str) {
         "{BLUE} get pod db-0 -o wide | grep 'Running.* {machine} '"
     ));
     rig.desk.run(&format!("{others} busy-"));
+}
+
+fn refuse_upgrades(rig: &Rig) {
+    let pods = format!("{SOURCE} get pods -o name | grep -v check-image");
+    let (before, script) = (rig.desk.run(&pods), commands("upgrade"));
+    for (old, new, words) in [
+        ("--reset-then-reuse-values", "", "would stop all pods"),
+        (
+            "image.tag=0.4.1",
+            "nodes.workerSelector.pool=db",
+            "leaves out machine a3",
+        ),
+        (
+            "30m",
+            "10s --set image.pullPolicy=Never",
+            "isthmus-check-image",
+        ),
+    ] {
+        let refused = rig.desk.attempt(&script.replace(old, new));
+        let said = String::from_utf8_lossy(&refused.stderr);
+        assert!(!refused.status.success() && said.contains(words), "{said}");
+    }
+    assert_eq!(rig.desk.run(&pods), before);
 }
 
 /// Both clusters at once. It also mounts a share for backups.
@@ -294,12 +323,22 @@ fn mistakes_are_events_on_the_pod_and_a_second_cluster_is_never_founded() {
     expect(SOURCE, "/mnt/missing is not a directory");
     with("found", "--set 'nodes.newCluster.sites={site-a,site-a}'");
     expect(SOURCE, "site name site-a is a duplicate");
+    desk.until("kubectl --context source get node a1 -o yaml | grep 'isthmus.dev/folder: empty'");
     rig.source
         .run("test ! -e /mnt/missing; test -z \"$(find /var/lib/isthmus -type f)\"");
     with("found", "--wait");
 
     desk.run("echo nonsense >site-b.token");
     with("join", "");
+    expect(DESTINATION, "not a join token");
+    // With a token, values that were copied from the founder found nothing.
+    with("join", "--set nodes.newCluster.name=prod");
+    desk.until(&format!(
+        "{DESTINATION} get pods -l app=isthmus-node -o yaml | grep new-cluster=prod"
+    ));
+    desk.run(&format!(
+        "{DESTINATION} delete events --all; {DESTINATION} delete pod -l app=isthmus-node"
+    ));
     expect(DESTINATION, "not a join token");
     desk.run(&commands("token").replace("--site site-b", "--site site-a"));
     with("join", "");
@@ -377,6 +416,22 @@ fn a_witness_runs_in_a_third_cluster_and_a_deleted_device_pod_flushes() {
     desk.run(&format!("{DESTINATION} uncordon b1"));
     desk.until(HEALTHY);
 
+    // A node that does not run may return, or have the last replica.
+    rig.destination
+        .run("cd /var/lib/isthmus/config; cp isthmusd.toml ../kept; echo nonsense >>isthmusd.toml");
+    desk.run(&format!(
+        "{DESTINATION} delete pod -l app=isthmus-node; {DESTINATION} cordon b1"
+    ));
+    desk.until(&format!(
+        "{DESTINATION} get events | grep 'DrainBlocked.*this node does not run'"
+    ));
+    desk.run(&format!(
+        "{DESTINATION} get pods | grep 'drain-guard.*Running'; {DESTINATION} uncordon b1"
+    ));
+    rig.destination
+        .run("cd /var/lib/isthmus/config; cat ../kept >isthmusd.toml");
+    desk.until("domain-ctl status --check");
+
     let (web, pod) = (
         format!("{BLUE} exec deployment/web -- sh -c"),
         format!("{BLUE} get pods -o name"),
@@ -387,4 +442,28 @@ fn a_witness_runs_in_a_third_cluster_and_a_deleted_device_pod_flushes() {
     desk.until(&format!("{pod} >now; ! grep {} now", before.trim()));
     desk.until(&format!("{web} true"));
     desk.run(&format!("{web} 'seq 100000 | cmp - /data/unsynced'"));
+}
+
+/// Both keep their permits from the drain, and each may restart only once the other has none.
+#[test]
+fn two_drained_nodes_that_return_outdated_take_turns() {
+    let rig = Rig::start_empty();
+    let (_a2, desk) = (rig.add_machine("a2", "10.0.1.11"), &rig.desk);
+    for name in ["found", "token", "join", "witness"] {
+        desk.run(&commands(name));
+    }
+    desk.until(HEALTHY);
+    desk.run("kubectl --context source cordon a1 a2");
+    desk.until(&format!("{SOURCE} get pods >pods; ! grep drain-guard pods"));
+    desk.run(
+        &commands("upgrade")
+            .replace("0.4.1", "next")
+            .replace("--wait", ""),
+    );
+    desk.until(&format!(
+        "{SOURCE} get events | grep 'UpdateBlocked.*is in maintenance'"
+    ));
+    desk.run("kubectl --context source uncordon a1 a2");
+    desk.until(&format!("{SOURCE} get daemonset isthmus-node -o jsonpath={{.status.updatedNumberScheduled}} | grep 2"));
+    desk.until(HEALTHY);
 }
