@@ -320,6 +320,7 @@ fn the_reference_has_exactly_the_keys_that_a_file_may_have() {
     config.timing.replica_timeout_ms = Some(2000);
     config.machine = Some("rack-1".to_owned());
     config.members[0].role = Some(MemberRole::Diskless);
+    config.join_only = true;
     let whole = toml::Table::try_from(&config).unwrap();
     let sections = reference::sections();
     let mut known: Vec<String> = Vec::new();

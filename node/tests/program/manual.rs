@@ -27,7 +27,7 @@ fn completions_and_manual_pages_come_from_the_grammar() {
     let wrong = run(&["manual", "explode"]);
     assert!(!wrong.status.success());
     let complaint = String::from_utf8(wrong.stderr).unwrap();
-    assert!(complaint.contains("it has run, quickstart"), "{complaint}");
+    assert!(complaint.contains("it has run, init"), "{complaint}");
 
     let folder = tempfile::tempdir().unwrap();
     said(&["manual", "--all", folder.path().to_str().unwrap()]);

@@ -12,6 +12,7 @@ use crate::wire::{Class, Hello, Violation};
 use isthmus_engine::NodeId;
 use parking_lot::{Mutex, RwLock};
 use quinn::SendStream;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -75,7 +76,14 @@ impl Peer {
 
     /// Where it may be reached, in the order in which that is tried.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        self.addresses.lock().clone()
+        let mut addresses = self.addresses.lock().clone();
+        // A peer that has moved may have dialed this node, which then never found out that the old address is dead.
+        if let Some(session) = self.session() {
+            let remote = session.streams(Class::Control).remote_address();
+            let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
+            addresses.sort_by_key(|it| it.parse() != Ok(remote));
+        }
+        addresses
     }
 
     /// Whether this is one of its addresses.
