@@ -66,7 +66,8 @@ pub async fn ensure(release: &Release, agent: &Pod) -> Result<bool, Error> {
                 "image": container.image,
                 "imagePullPolicy": container.image_pull_policy,
                 "securityContext": container.security_context,
-                "command": ["sleep", "infinity"],
+                // A first process that ignored SIGTERM would hold up the machine's shutdown.
+                "command": ["sh", "-c", "trap exit TERM; sleep infinity & wait"],
                 "resources": {"requests": {"cpu": "1m", "memory": "8Mi"}},
             }],
         },

@@ -2,7 +2,7 @@
 
 use super::database::Database;
 use super::rig::Rig;
-use std::thread;
+use std::{fs, thread};
 use tests::host::{Host, page};
 
 const SOURCE: &str = "kubectl --context source -n isthmus-system";
@@ -10,6 +10,15 @@ const DESTINATION: &str = "kubectl --context destination -n isthmus-system";
 const BLUE: &str = "kubectl --context source -n blue";
 /// The desk is the witness, so its own node answers.
 const HEALTHY: &str = "domain-ctl get cds | grep InSync.*InSync; domain-ctl status >status; ! grep -i maintenance status";
+const SHARE: &str = "--set 'nodes.hostPaths={/shared/backups}' --set 'operator.extraArgs={--nfs-share=files:/backups=/shared/backups}'";
+/// What systemd does at a shutdown with the cgroup driver `systemd`, except that only our own containers are waited for.
+const STOP_CONTAINERS: &str = r#"
+    signal() { ctr -n k8s.io tasks list | awk 'NR > 1 { print $2 }' | xargs -r kill "$1"; }
+    ours() { pgrep -af '^(\S*/)?(isthmusd run|isthmus-csi devices|isthmus-operator|sleep infinity)'; }
+    signal -TERM
+    for _ in $(seq 88); do ours && sleep 1; done
+    ours >/shared/a2/left
+    signal -KILL"#;
 const PAIRED: &str = "domain-ctl get clusterpair -n blue --context source | grep Ready";
 
 fn commands(name: &str) -> String {
@@ -37,18 +46,26 @@ fn measure(
     println!("RESULT {name}: no row lost, longest pause {pause:.1} s");
 }
 
-#[test]
-fn six_commands_lead_to_a_database_that_survives_its_clusters_life() {
-    let mut rig = Rig::start_empty();
-    let mut a2 = rig.add_machine("a2", "10.0.1.11");
+/// The six commands, with more flags for both releases.
+fn install(rig: &Rig, more: &str) -> Database {
+    rig.desk.run("install -d -o 9540 /shared/backups");
     for name in ["found", "token", "join", "witness", "claim", "pair"] {
-        rig.desk.run(&commands(name));
+        rig.desk
+            .run(&commands(name).replace("--wait", &format!("--wait {more}")));
     }
-    let database = Database::create(&rig);
-    database.check_at(&rig, "source");
+    let database = Database::create(rig);
+    database.check_at(rig, "source");
     rig.desk.until(HEALTHY);
     rig.desk
         .until("kubectl --context destination get -n blue statefulset/db pvc/data-db-0");
+    database
+}
+
+#[test]
+fn six_commands_lead_to_a_database_that_survives_upgrades_drains_and_lost_machines() {
+    let mut rig = Rig::start_empty();
+    let mut a2 = rig.add_machine("a2", "10.0.1.11");
+    let database = install(&rig, "");
 
     let mut worker = None;
     measure(&mut rig, &database, "add a worker", "source", |rig| {
@@ -117,7 +134,14 @@ fn six_commands_lead_to_a_database_that_survives_its_clusters_life() {
             rig.desk.until(HEALTHY);
         },
     );
-    measure(&mut rig, &database, "move to a2 again", "source", |rig| {
+}
+
+#[test]
+fn a_database_survives_a_shutdown_the_loss_of_its_site_and_a_reinstallation() {
+    let mut rig = Rig::start_empty();
+    let mut a2 = rig.add_machine("a2", "10.0.1.11");
+    let database = install(&rig, SHARE);
+    measure(&mut rig, &database, "move to a2", "source", |rig| {
         move_database(rig, "a2")
     });
     measure(
@@ -191,15 +215,13 @@ fn refuse_upgrades(rig: &Rig) {
     assert_eq!(rig.desk.run(&pods), before);
 }
 
-/// Both clusters at once. It also mounts a share for backups.
+/// Both clusters at once.
 fn upgrade(rig: &mut Rig) {
     let lives = format!(
         "{BLUE} get pod db-0 -o jsonpath='{{.metadata.uid}} {{..restartCount}} '; {SOURCE} get pods -l app=isthmus-devices -o name"
     );
     let (before, desk) = (rig.desk.run(&lives), &rig.desk);
-    desk.run("install -d -o 9540 /shared/backups");
-    let more = "=next --set 'nodes.hostPaths={/shared/backups}' --set 'operator.extraArgs={--nfs-share=files:/backups=/shared/backups}'";
-    let script = commands("upgrade").replace("=0.4.1", more);
+    let script = commands("upgrade").replace("=0.4.1", "=next");
     thread::scope(|scope| {
         scope.spawn(|| desk.run(&script));
         scope.spawn(|| desk.run(&script.replace("source", "destination")));
@@ -250,13 +272,16 @@ fn drain_both(rig: &mut Rig) {
 /// Without a drain. All containers get SIGTERM at once, as they do with the cgroup driver `systemd`.
 fn shut_down(rig: &Rig, machine: &mut Host) {
     let in_database = format!("{BLUE} exec db-0 -c server -- sh -c");
+    fs::write(rig.folder.path().join("stop"), STOP_CONTAINERS).unwrap();
     machine.run(
         "mkdir -p /run/systemd/system/containerd.service.d; cd /run/systemd/system/containerd.service.d
-         printf '[Service]\\nKillMode=control-group\\n' >stop.conf; systemctl daemon-reload; systemctl is-active isthmus-devices",
+         printf '[Unit]\\nBefore=kubelet.service\\n[Service]\\nExecStop=-sh /shared/stop\\nTimeoutStopSec=100\\n' >stop.conf
+         systemctl daemon-reload; systemctl is-active isthmus-devices",
     );
     rig.desk
         .run(&format!("{in_database} 'seq 100000 >/data/unsynced'"));
     println!("RESULT the shutdown took {:.0?}", machine.shut_down());
+    assert_eq!(rig.desk.run("cat ../a2/left"), "", "these ignored SIGTERM");
     machine.power_on();
     rig.desk.until(&format!("{in_database} true"));
     rig.desk.run(&format!(
@@ -291,7 +316,8 @@ fn reinstall(rig: &mut Rig) {
         "{SOURCE} get pods -o name >pods; grep isthmus-devices pods; ! grep -v isthmus-devices pods"
     ));
     assert_eq!(rig.desk.run(finalizers), "");
-    rig.desk.run(&commands("found"));
+    rig.desk
+        .run(&format!("{} {SHARE}", commands("found").trim()));
     rig.desk.until(HEALTHY);
     assert_eq!(rig.desk.run(cluster), before);
     rig.desk.until(PAIRED);
