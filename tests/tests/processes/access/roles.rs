@@ -47,7 +47,8 @@ fn every_route_is_refused_to_each_role_that_lacks_it() {
             let method = method.to_uppercase();
             let route = format!("{method} {path}$");
             if operation["x-role"] == "peer" {
-                assert!(path.starts_with("/v1/peering/"), "{route}");
+                let has_own_token = path.starts_with("/v1/peering/") || path == "/v1/join";
+                assert!(has_own_token, "{route}");
                 for (rank, role) in RANKS.iter().enumerate() {
                     let (status, said) = ask(rank, path, &["-X", &method, "-d", "{}"]);
                     assert_eq!(status, 401, "{role}, {route}: {said}");
