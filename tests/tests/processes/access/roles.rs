@@ -11,7 +11,7 @@ const FOR_ADMINS: [&str; 19] = [
     "/accept-half-restore",
     "DELETE /v1/deletedvolumes",
     "DELETE /v1/volumes/{name}$",
-    "DELETE /v1/nodes",
+    "DELETE /v1/nodes/{name}$",
     "/fence",
     "/replace",
     "/recover",
