@@ -1,4 +1,4 @@
-//! What the Helm chart runs besides the operator itself (decision 93).
+//! The commands that the Helm chart runs besides the operator itself (decision 93).
 //!
 //! ```text
 //! isthmus-operator node        in each node's pod: founds or joins a cluster, then becomes isthmusd

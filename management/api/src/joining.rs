@@ -22,7 +22,7 @@ pub struct JoinRights {
     pub uses_left: Option<u32>,
 }
 
-/// What a join token's text holds.
+/// The contents of a join token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinToken {
     /// The cluster's ID: 16 hex digits.
@@ -85,7 +85,7 @@ impl JoinToken {
     /// Reads a token that may have been wrapped, quoted or saved with a byte order mark.
     ///
     /// # Errors
-    /// What is wrong with it, for the user.
+    /// The reason, for the user, if the text is no whole token.
     pub fn decode(text: &str) -> Result<JoinToken, &'static str> {
         token_text::decode(JoinToken::PREFIX, text)
             .ok_or(
@@ -126,7 +126,7 @@ pub struct JoinCluster {
     pub dry_run: bool,
 }
 
-/// What a new node must know.
+/// A new node's identity, and its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Joined {

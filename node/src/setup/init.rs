@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 
 const WITNESS_SITE: &str = "witness";
 
-/// What the cluster is to be.
+/// The new cluster, and its first node.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Example:\n  isthmusd init prod --address 10.0.1.10 --sites site-a,site-b\nSites can't be added later. Repeating it is safe: it never founds a cluster where there is a node or its data."

@@ -4,16 +4,22 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::{Command, Output};
+use test_kubernetes::Kubernetes;
 use tests::binaries::workspace;
 
 /// By `KIND/NAME`.
 type Objects = BTreeMap<String, Value>;
 
-fn helm_template(values: &str) -> Output {
+fn helm(verb: &str, values: &str) -> Command {
     let mut command = Command::new(test_kubernetes::programs().join("helm"));
-    command.args("template isthmus deploy/helm/isthmus -n isthmus-system".split(' '));
+    command.args(format!("{verb} isthmus deploy/helm/isthmus -n isthmus-system").split(' '));
     command.args(values.split_whitespace().flat_map(|it| ["--set", it]));
-    command.current_dir(workspace()).output().unwrap()
+    command.current_dir(workspace());
+    command
+}
+
+fn helm_template(values: &str) -> Output {
+    helm("template", values).output().unwrap()
 }
 
 fn parse(yaml: &str) -> Objects {
@@ -145,5 +151,57 @@ fn the_usual_values_reach_every_pod() {
             let cpu = &container["resources"]["limits"]["cpu"];
             assert_eq!(*cpu, if is_ours { 3 } else { 1 }, "{name}: {image}");
         }
+    }
+}
+
+#[test]
+fn an_upgrade_that_would_stop_all_nodes_or_a_workers_volumes_is_refused() {
+    let cluster = Kubernetes::start_without_controllers();
+    let objects = "
+kind: Node
+apiVersion: v1
+metadata: {name: a3, labels: {kubernetes.io/os: linux, pool: web}}
+---
+kind: VolumeAttachment
+apiVersion: storage.k8s.io/v1
+metadata: {name: db}
+spec: {attacher: csi.isthmus.dev, nodeName: a3, source: {persistentVolumeName: db}}";
+    cluster.apply(objects).unwrap();
+    for (values, refusal) in [
+        ("nodes.site=one", None),
+        ("image.tag=next", Some("would stop all pods")),
+        (
+            "nodes.site=one nodes.role=diskless",
+            Some("all pods of isthmus-node"),
+        ),
+        (
+            "nodes.site=one nodes.role=witness",
+            Some("all pods of isthmus-devices"),
+        ),
+        (
+            "nodes.site=one nodes.workerSelector.pool=db",
+            Some("leaves out machine a3"),
+        ),
+        ("nodes.site=one nodes.workerSelector.pool=web", None),
+    ] {
+        let mut command = helm(
+            "upgrade --install --create-namespace --no-hooks --skip-crds",
+            values,
+        );
+        let output = command
+            .arg("--kubeconfig")
+            .arg(cluster.direct_kubeconfig())
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(
+            output.status.success(),
+            refusal.is_none(),
+            "{values}: {said}"
+        );
+        assert!(
+            said.contains(refusal.unwrap_or_default()),
+            "{values}: {said}"
+        );
     }
 }

@@ -292,6 +292,7 @@ fn a_refused_join_changes_nothing_and_only_data_nodes_get_the_key() {
     machines.start("b1");
     machines.fails(&join("a2", "good"), "used up");
     machines.until("domain-ctl get events | grep 'is used up'");
+    machines.run("domain-ctl get credentials | grep 'used up: added data nodes'");
     assert!(
         machines
             .run("domain-ctl status")
@@ -319,6 +320,7 @@ fn a_refused_join_changes_nothing_and_only_data_nodes_get_the_key() {
 #[test]
 fn a_site_is_not_shared_with_a_second_kubernetes_cluster_by_accident() {
     let machines = Machines::found();
+    assert!(machines.permit("a1", true).contains("add a witness"));
     machines.run("domain-ctl label node a1 isthmus.dev/kubernetes-cluster=one; domain-ctl create join-token --site site-a --role data >token");
     let other = format!(
         "{} --label isthmus.dev/kubernetes-cluster=two",
@@ -438,6 +440,8 @@ fn permits_never_stop_the_majority_or_a_last_replica() {
             .permit("w1", false)
             .contains("a2 is in maintenance")
     );
+    machines.add("c1", "--site site-b --role diskless");
+    assert_eq!(machines.permit("c1", true), "");
 }
 
 #[test]

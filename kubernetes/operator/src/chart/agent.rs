@@ -48,7 +48,7 @@ enum Stop {
     Refused,
 }
 
-/// What only saves work or measures time.
+/// State that only saves work or measures time.
 #[derive(Default)]
 struct Memory {
     closed_since: Option<Instant>,

@@ -21,7 +21,7 @@ const INSTALLED: &str = "installed";
 /// On the founder, until its agent has made a token for this many other data machines.
 pub const INVITATIONS: &str = "isthmus.dev/invitations";
 
-/// What a data machine with an empty folder does.
+/// The next step of a data machine with an empty folder.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Course {
     /// It founds the cluster, which this many other data machines will join.

@@ -42,17 +42,24 @@ pub async fn ensure(release: &Release, agent: &Pod) -> Result<bool, Error> {
         }
         return Ok(release::is_ready(&pod));
     }
+    let wanted = pod(agent, &budget);
+    pods.create(&PostParams::default(), &wanted).await?;
+    Ok(false)
+}
+
+fn pod(agent: &Pod, budget: &PodDisruptionBudget) -> Pod {
+    let name = budget.name_any();
     let like = agent.spec.clone().unwrap_or_default();
     let container = like.containers.into_iter().next().unwrap_or_default();
-    let wanted = object(json!({
+    object(json!({
         "metadata": {
             "name": name,
-            "labels": labels,
+            "labels": budget.labels(),
             // A drain refuses pods without a controller.
             "ownerReferences": [{"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "name": name, "uid": budget.uid(), "controller": true}],
         },
         "spec": {
-            "nodeName": machine,
+            "nodeName": release::machine_of(agent),
             "hostNetwork": true,
             "automountServiceAccountToken": false,
             "terminationGracePeriodSeconds": 1,
@@ -71,9 +78,7 @@ pub async fn ensure(release: &Release, agent: &Pod) -> Result<bool, Error> {
                 "resources": {"requests": {"cpu": "1m", "memory": "8Mi"}},
             }],
         },
-    }));
-    pods.create(&PostParams::default(), &wanted).await?;
-    Ok(false)
+    }))
 }
 
 /// Lets a drain of the machine finish.
@@ -124,4 +129,17 @@ fn id(machine: &str) -> String {
 
 fn object<K: DeserializeOwned>(json: Value) -> K {
     serde_json::from_value(json).expect("the fields are those of its kind")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_guard_does_not_tolerate_an_autoscalers_taint() {
+        let budget = object(json!({"metadata": {"name": "guard", "uid": "1"}}));
+        let tolerations = pod(&Pod::default(), &budget).spec.unwrap().tolerations;
+        let effects = Vec::from_iter(tolerations.into_iter().flatten().map(|it| it.effect));
+        assert_eq!(effects, [Some("NoExecute".to_owned())]);
+    }
 }

@@ -15,7 +15,7 @@ const LIFETIME_SECONDS: u64 = 24 * 3600;
 /// Addresses in a Secret. A joining node may wait for each that is dead.
 const URLS_MAX: usize = 4;
 
-/// What making a token takes.
+/// Makes tokens, and stores them.
 pub struct Issuer<'a> {
     pub release: &'a Release,
     pub storage: &'a Storage,

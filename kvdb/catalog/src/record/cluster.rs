@@ -62,7 +62,7 @@ pub struct Catalog {
     pub unprotected: Vector<super::UnprotectedInterval>,
     /// The nodes with a stop permit, and until when an operator's own maintenance lasts beneath it, or 0. Empty below level 4.
     pub stop_permits: BTreeMap<NodeId, u64>,
-    /// Who may add nodes.
+    /// The join tokens.
     pub joining: super::Joining,
     /// Who may reach the cluster.
     pub access: Access,

@@ -36,6 +36,8 @@ spec:
             - |
               trap exit TERM
               while sleep 1; do
+                # A restored copy confirms no rows.
+                [ "$NAMESPACE" = blue ] || continue
                 psql -qc 'create table if not exists rows (number bigserial, word uuid default gen_random_uuid(), at numeric default extract(epoch from clock_timestamp()))'
                 printf '%s\n' 'insert into rows default values returning * \watch 0.05' |
                   psql -qAt | grep --line-buffered '|' >>/confirmed/rows &
@@ -44,6 +46,7 @@ spec:
           env:
             - {name: PGHOST, value: 127.0.0.1}
             - {name: PGUSER, value: postgres}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
           volumeMounts:
             - {name: confirmed, mountPath: /confirmed}
       volumes:
