@@ -205,7 +205,7 @@ fn words(facts: &Facts, id: VolumeId, node: NodeId, obstacle: &Obstacle) -> (Str
 fn unfitness(facts: &Facts, node: NodeId, why: Unfit) -> String {
     match why {
         Unfit::HasReplica => "it has a replica already".to_owned(),
-        Unfit::Published => "the volume is published to it".to_owned(),
+        Unfit::Published => "the volume is published to it; move its pod away".to_owned(),
         Unfit::Room(bytes) => format!("it has room for only {}", size::format(bytes)),
         Unfit::Failed => {
             "an earlier copy to it failed; to try it again, cancel the job and start another"

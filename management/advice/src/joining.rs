@@ -68,6 +68,16 @@ pub fn check(
             "every node but a witness has one",
         ));
     }
+    let is_worker = |it: &stored::NodeRecord| it.name == wanted.name && it.is_diskless;
+    if rights.role == NodeRole::Data && catalog.nodes.values().any(is_worker) {
+        let error = ApiError::new(format!(
+            "the cluster already has a diskless node {}",
+            wanted.name
+        ));
+        return Err(Rejection::conflict(error.next(
+            "move its volumes away and remove it first; in Kubernetes, drain its machine",
+        )));
+    }
     let own = wanted.labels.get(KUBERNETES_LABEL);
     let foreign = catalog.nodes.values().find(|it| {
         let theirs = it.labels.get(KUBERNETES_LABEL);

@@ -182,6 +182,10 @@ spec: {attacher: csi.isthmus.dev, nodeName: a3, source: {persistentVolumeName: d
             "nodes.site=one nodes.workerSelector.pool=db",
             Some("leaves out machine a3"),
         ),
+        (
+            "nodes.site=one nodes.machines={a3}",
+            Some("a3 is a worker with volumes"),
+        ),
         ("nodes.site=one nodes.workerSelector.pool=web", None),
     ] {
         let mut command = helm(

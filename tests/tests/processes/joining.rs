@@ -442,6 +442,19 @@ fn permits_never_stop_the_majority_or_a_last_replica() {
     );
     machines.add("c1", "--site site-b --role diskless");
     assert_eq!(machines.permit("c1", true), "");
+    let as_data = join("a2", "-").replace("--name a2 --root a2", "--name c1 --root new");
+    machines.stop("a2");
+    machines.fails(
+        &format!("domain-ctl create join-token --site site-b --role data | {as_data}"),
+        "drain its machine",
+    );
+
+    machines.run("domain-ctl deactivate clusterdomain site-b --wait");
+    assert!(
+        machines
+            .permit("a1", true)
+            .contains("activate site-b first")
+    );
 }
 
 #[test]

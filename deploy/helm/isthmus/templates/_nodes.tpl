@@ -109,12 +109,14 @@ spec:
 serviceAccountName: {{ ternary "isthmus-diskless" "isthmus-node" $isDiskless }}
 dnsPolicy: ClusterFirstWithHostNet
 terminationGracePeriodSeconds: 100
+  {{- $folder := ternary "" $nodes.folder $isDiskless | default "/var/lib/isthmus" | trimSuffix "/" }}
 containers:
   - name: isthmusd
     image: {{ include "isthmus.image" .root | quote }}
     command: [isthmus-operator, node]
     args:
       {{- include "isthmus.placement" . | trim | nindent 6 }}
+      - --config-on-machine={{ $folder }}/{{ ternary "diskless/config" "config" $isDiskless }}
       {{- if and $nodes.newCluster.name (not $isDiskless) }}
       - --new-cluster={{ $nodes.newCluster.name }}
       - {{ print "--init-argument=--sites=" (join "," $nodes.newCluster.sites) | quote }}
@@ -170,6 +172,7 @@ containers:
       - {name: folder, mountPath: /etc/isthmus, subPath: {{ ternary "diskless/config" "config" $isDiskless }}}
       - {name: folder, mountPath: /var/lib/isthmus, subPath: {{ ternary "diskless/data" "data" $isDiskless }}}
       - {name: devices, mountPath: /run/isthmus-devices, readOnly: true}
+      - {name: for-devices, mountPath: /for-devices}
       {{- range $index, $path := ternary list $nodes.hostPaths $isDiskless }}
       - {name: host-{{ $index }}, mountPath: {{ $path }}, mountPropagation: HostToContainer}
       {{- end }}
@@ -182,6 +185,8 @@ volumes:
     {{- end }}
   - name: devices
     hostPath: {path: /run/isthmus-devices, type: DirectoryOrCreate}
+  - name: for-devices
+    hostPath: {path: /run/isthmus-devices/node, type: DirectoryOrCreate}
   {{- range $index, $path := ternary list $nodes.hostPaths $isDiskless }}
   - name: host-{{ $index }}
     hostPath: {path: {{ $path }}, type: Directory}
@@ -216,7 +221,7 @@ containers:
 {{- define "isthmus.devicesPod" }}
 # It may outlive the release, so it has no account of its own.
 automountServiceAccountToken: false
-# To see who still uses a device.
+# To see who still uses a device, and to read the node's certificate.
 hostPID: true
 terminationGracePeriodSeconds: 100
 containers:
@@ -231,6 +236,7 @@ containers:
       - {name: kubelet, mountPath: {{ .root.Values.kubeletDir }}, mountPropagation: Bidirectional}
       - {name: dev, mountPath: /dev}
       - {name: devices, mountPath: /run/isthmus-devices}
+      - {name: node, mountPath: /etc/isthmus, readOnly: true}
       - {name: program, mountPath: /var/lib/isthmus-csi, readOnly: true}
       - {name: udev, mountPath: /run/udev}
       - {name: unprobed, mountPath: /run/isthmus-unprobed}
@@ -238,6 +244,7 @@ volumes:
   - {name: kubelet, hostPath: {path: {{ .root.Values.kubeletDir }}, type: Directory}}
   - {name: dev, hostPath: {path: /dev, type: Directory}}
   - {name: devices, hostPath: {path: /run/isthmus-devices, type: DirectoryOrCreate}}
+  - {name: node, hostPath: {path: /run/isthmus-devices/node, type: DirectoryOrCreate}}
   - {name: program, hostPath: {path: /var/lib/isthmus-csi, type: DirectoryOrCreate}}
   - {name: udev, hostPath: {path: /run/udev, type: DirectoryOrCreate}}
   - {name: unprobed, hostPath: {path: /run/isthmus-unprobed, type: DirectoryOrCreate}}

@@ -10,10 +10,13 @@
 {{- if and .Release.IsUpgrade (lookup "apps/v1" "DaemonSet" .Release.Namespace "isthmus-devices") }}
   {{- range (lookup "storage.k8s.io/v1" "VolumeAttachment" "" "").items }}
     {{- $machine := .spec.nodeName }}
-    {{- if and (eq .spec.attacher "csi.isthmus.dev") (not (has $machine $nodes.machines)) }}
-      {{- $labels := dig "metadata" "labels" dict (lookup "v1" "Node" "" $machine) }}
+    {{- $labels := dig "metadata" "labels" dict (lookup "v1" "Node" "" $machine) }}
+    {{- if and (eq .spec.attacher "csi.isthmus.dev") $labels (ne (get $labels "isthmus.node-restriction.kubernetes.io/data") "true") }}
+      {{- if has $machine $nodes.machines }}
+        {{- fail (printf "machine %s is a worker with volumes, so it can't become a data machine yet: drain it first" $machine) }}
+      {{- end }}
       {{- range $key, $value := $nodes.workerSelector }}
-        {{- if and $labels (ne (get $labels "isthmus.node-restriction.kubernetes.io/data") "true") (ne (get $labels $key) (toString $value)) }}
+        {{- if ne (get $labels $key) (toString $value) }}
           {{- fail (printf "nodes.workerSelector leaves out machine %s, whose volumes would fail: drain it first, or label it %s=%v" $machine $key $value) }}
         {{- end }}
       {{- end }}

@@ -279,11 +279,11 @@ impl Agent<'_> {
         let (machine, agent) = (self.machine().await?, &self.own_pod().await?);
         let Some(own) = nodes
             .iter()
-            .find(|it| it.name == name && it.domain == placement.site)
+            .find(|it| members::is_node_of(placement, &name, it))
         else {
+            let Placement { role, site, .. } = placement;
             return Err(Error::Refused(format!(
-                "node {name} is not at {}",
-                placement.site
+                "node {name} is no {role} node at {site}"
             )));
         };
         members::label(storage, own, &cluster_id, &machine).await?;

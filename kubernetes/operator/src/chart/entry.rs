@@ -19,6 +19,8 @@ use tokio::time::{sleep, timeout};
 const CONFIG: &str = "/etc/isthmus/isthmusd.toml";
 const STORE: &str = "/var/lib/isthmus/store";
 const HOSTS_STORE: &str = "/folder/store";
+/// The device pod has this at `/etc/isthmus/tls`.
+const DEVICES_TLS: &str = "/for-devices/tls";
 /// The node's user and group, which is also the operator's.
 const USER: &str = "9540";
 const CAP_SYS_RESOURCE: u32 = 24;
@@ -45,6 +47,9 @@ pub struct Options {
     /// This machine's address
     #[arg(long, env = "HOST_IP")]
     address: String,
+    /// The machine's own path of the folder that this pod has at /etc/isthmus
+    #[arg(long, value_name = "PATH")]
+    config_on_machine: String,
     /// Found a cluster with this name, unless a data machine has had a node
     #[arg(long, value_name = "NAME")]
     new_cluster: Option<String>,
@@ -67,6 +72,8 @@ pub fn run(options: &Options) -> anyhow::Result<()> {
     if release::until_terminated(prepare(options))?.is_none() {
         return Ok(());
     }
+    share_certificate(&options.config_on_machine)
+        .context("can't link the certificate for the device pod")?;
     let mut command = Command::new("setpriv");
     command.args([
         "--reuid",
@@ -80,6 +87,14 @@ pub fn run(options: &Options) -> anyhow::Result<()> {
         command.args(["--inh-caps=+sys_resource", "--ambient-caps=+sys_resource"]);
     }
     Err(command.args(&options.command).exec()).context("can't run setpriv")
+}
+
+/// While this node is down, the devices reach the site's other nodes with its certificate. Their pod shares the machine's process 1.
+fn share_certificate(config_on_machine: &str) -> std::io::Result<()> {
+    let draft = format!("{DEVICES_TLS}.new");
+    drop(std::fs::remove_file(&draft));
+    std::os::unix::fs::symlink(format!("/proc/1/root{config_on_machine}/tls"), &draft)?;
+    std::fs::rename(draft, DEVICES_TLS)
 }
 
 fn may_be_io_flusher() -> bool {

@@ -134,11 +134,8 @@ mod tests {
     /// What a2 does among these machines, each with whether it is labelled and its annotation.
     fn beside(named: &[&str], others: &[(&str, bool, Option<&str>)]) -> Course {
         let placement = Placement {
-            namespace: String::new(),
-            machine: "a2".to_owned(),
-            site: String::new(),
-            role: "data".to_owned(),
             machines: named.iter().map(|it| (*it).to_owned()).collect(),
+            ..Placement::example()
         };
         let machines = others.iter().map(|(name, is_labelled, state)| {
             let annotations = state.map_or(json!({}), |it| json!({FOLDER: it}));

@@ -17,6 +17,11 @@ pub fn is_ours(node: &Node, cluster_id: &str) -> bool {
         .is_some_and(|it| it == cluster_id)
 }
 
+/// Whether an agent's own node, which has this name, is the one that it is placed for. A worker's may not have stopped yet.
+pub fn is_node_of(placement: &Placement, name: &str, node: &Node) -> bool {
+    node.name == name && node.domain == placement.site && node.role.as_str() == placement.role
+}
+
 /// Records that a node runs on this machine, unless that is known.
 pub async fn label(
     storage: &Storage,
@@ -112,14 +117,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn is_removed(change: &Value, machine_uid: Option<&str>) -> bool {
-        let placement = Placement {
-            namespace: String::new(),
-            machine: String::new(),
-            site: "site-a".to_owned(),
-            role: String::new(),
-            machines: Vec::new(),
-        };
+    fn worker(change: &Value) -> Node {
         let mut node = json!({
             "name": "c1.site-a", "id": 7, "domain": "site-a", "role": "diskless", "domain_state": "Active", "peer_address": "",
             "api_address": "", "starts": 1, "voter": false, "leader": false, "answers": false, "reason": "", "next": "",
@@ -128,13 +126,24 @@ mod tests {
         node.as_object_mut()
             .unwrap()
             .extend(change.as_object().unwrap().clone());
+        serde_json::from_value(node).unwrap()
+    }
+
+    #[test]
+    fn a_data_machines_agent_does_not_take_a_diskless_node_for_its_own() {
+        let is_own = |change| is_node_of(&Placement::example(), "c1.site-a", &worker(&change));
+        assert!(is_own(json!({"role": "data"})));
+        assert!(!is_own(json!({})));
+    }
+
+    fn is_removed(change: &Value, machine_uid: Option<&str>) -> bool {
         let machine = machine_uid.map(|it| {
             serde_json::from_value(json!({"metadata": {"name": "c1", "uid": it}})).unwrap()
         });
         why_gone(
-            &placement,
+            &Placement::example(),
             "ours",
-            &serde_json::from_value(node).unwrap(),
+            &worker(change),
             machine.as_ref(),
         )
         .is_some()

@@ -211,15 +211,22 @@ pub fn until_terminated<T>(
 mod tests {
     use super::*;
 
+    impl Placement {
+        /// The data machine a2 at site-a.
+        pub fn example() -> Placement {
+            Placement {
+                namespace: String::new(),
+                machine: "a2".to_owned(),
+                site: "site-a".to_owned(),
+                role: "data".to_owned(),
+                machines: Vec::new(),
+            }
+        }
+    }
+
     #[test]
     fn long_machine_names_give_different_node_names_that_fit() {
-        let placement = Placement {
-            namespace: String::new(),
-            machine: String::new(),
-            site: "site-a".to_owned(),
-            role: String::new(),
-            machines: Vec::new(),
-        };
+        let placement = Placement::example();
         assert_eq!(placement.node_name("worker-1"), "worker-1.site-a");
         let [one, other] = ["1", "2"].map(|it| placement.node_name(&("w".repeat(70) + it)));
         assert_ne!(one, other);

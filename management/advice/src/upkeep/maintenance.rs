@@ -179,9 +179,13 @@ pub(super) fn lost_majority(facts: &Facts, node: NodeId) -> Option<String> {
         *it != node && causes::can_vote(facts, *it) && !facts.catalog.is_in_maintenance(*it)
     });
     (voters.contains(&node.0) && left.count() * 2 <= voters.len()).then(|| {
-        let next = match voters.len() {
-            ..3 => "it needs three voters, so add a witness or start it",
-            _ => "start the other voters, or end their maintenance",
+        let mut domains = facts.catalog.domains.values();
+        let next = match domains.find(|it| it.state != isthmus_catalog::DomainState::Active) {
+            Some(inactive) => format!("activate {} first", inactive.name),
+            None if voters.len() < 3 => {
+                "it needs three voters, so add a witness or start it".to_owned()
+            }
+            None => "start the other voters, or end their maintenance".to_owned(),
         };
         format!("kvdb would lose its majority: {next}")
     })

@@ -89,6 +89,25 @@ fn six_commands_lead_to_a_database_that_survives_upgrades_drains_and_lost_machin
         "source",
         |rig| refuse_a_missing_image(rig),
     );
+    let (a3, file) = (
+        worker.as_ref().unwrap(),
+        "/var/lib/isthmus/diskless/config/isthmusd.toml",
+    );
+    measure(
+        &mut rig,
+        &database,
+        "the worker's node stays down",
+        "source",
+        |rig| {
+            a3.run(&format!("cp {file} kept; echo nonsense >>{file}"));
+            rig.desk
+                .run(&format!("{SOURCE} delete pod -l app=isthmus-diskless"));
+        },
+    );
+    a3.run(&format!("cat kept >{file}"));
+    rig.desk.run(&format!(
+        "{SOURCE} rollout status --timeout 2m daemonset/isthmus-diskless"
+    ));
     measure(&mut rig, &database, "upgrade", "source", upgrade);
     measure(
         &mut rig,
@@ -103,6 +122,12 @@ fn six_commands_lead_to_a_database_that_survives_upgrades_drains_and_lost_machin
         "drain and remove the worker",
         "source",
         |rig| {
+            // By mistake, it is labelled before it is drained, which stops its node.
+            rig.desk.run("kubectl --context source label node a3 isthmus.node-restriction.kubernetes.io/data=true");
+            rig.desk.until(&format!(
+                "{SOURCE} get pods -o name >pods; ! grep diskless pods"
+            ));
+            database.check_at(rig, "source");
             rig.desk.run(&commands("drain").replace("a2", "a3"));
             rig.desk.until(&format!(
                 "{BLUE} get pod db-0 -o wide | grep 'Running.* a[12] '"

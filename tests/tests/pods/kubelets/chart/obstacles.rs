@@ -150,9 +150,9 @@ fn a_witness_runs_in_a_third_cluster_and_a_deleted_device_pod_flushes() {
 
 /// Both keep their permits from the drain, and each may restart only once the other has none.
 #[test]
-fn two_drained_nodes_that_return_outdated_take_turns() {
+fn two_drained_nodes_take_turns_and_a_machine_changes_its_role() {
     let rig = Rig::start_empty();
-    let (_a2, desk) = (rig.add_machine("a2", "10.0.1.11"), &rig.desk);
+    let (a2, desk) = (rig.add_machine("a2", "10.0.1.11"), &rig.desk);
     for name in ["found", "token", "join", "witness"] {
         desk.run(&commands(name));
     }
@@ -175,4 +175,20 @@ fn two_drained_nodes_that_return_outdated_take_turns() {
     desk.until(&format!(
         "{SOURCE} get events | grep 'NodeNotReady.*this node was removed'"
     ));
+
+    let change = |flags: &str| {
+        desk.run(
+            &commands("upgrade")
+                .replace("image.tag=0.4.1", flags)
+                .replace("--wait", ""),
+        )
+    };
+    change("'nodes.machines={a1}'");
+    desk.run("kubectl --context source label node a2 isthmus.node-restriction.kubernetes.io/data-");
+    desk.until("domain-ctl get nodes | grep '^a2.*diskless.* now '");
+    a2.run("rm -r /var/lib/isthmus/{config,data}");
+    desk.run(&commands("token").replace("site-b", "site-a"));
+    change("'nodes.machines={a1,a2}' --set-file nodes.join.token=site-a.token");
+    desk.until("domain-ctl get nodes | grep '^a2.* data .* now '");
+    desk.until("domain-ctl status --check");
 }
