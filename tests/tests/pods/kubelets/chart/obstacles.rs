@@ -159,15 +159,24 @@ fn two_drained_nodes_take_turns_and_a_machine_changes_its_role() {
     desk.until(HEALTHY);
     desk.run("kubectl --context source cordon a1 a2");
     desk.until(&format!("{SOURCE} get pods >pods; ! grep drain-guard pods"));
-    desk.run(
-        &commands("upgrade")
-            .replace("0.4.1", "next")
-            .replace("--wait", ""),
-    );
+    let change = |flags: &str| {
+        desk.run(
+            &commands("upgrade")
+                .replace("image.tag=0.4.1", flags)
+                .replace("--wait", ""),
+        )
+    };
+    // As if both machines were off: an agent would update its drained node at once.
+    let signal = |name| {
+        [&rig.source, &a2].map(|it| it.run(&format!("pkill -{name} -f '^isthmus-operator agent'")))
+    };
+    signal("STOP");
+    change("nodes.settings.scrub.mib_per_second=8");
+    desk.run("kubectl --context source uncordon a1 a2");
+    signal("CONT");
     desk.until(&format!(
         "{SOURCE} get events | grep 'UpdateBlocked.*is in maintenance'"
     ));
-    desk.run("kubectl --context source uncordon a1 a2");
     desk.until(&format!("{SOURCE} get daemonset isthmus-node -o jsonpath={{.status.updatedNumberScheduled}} | grep 2"));
     desk.until(HEALTHY);
 
@@ -176,13 +185,6 @@ fn two_drained_nodes_take_turns_and_a_machine_changes_its_role() {
         "{SOURCE} get events | grep 'NodeNotReady.*this node was removed'"
     ));
 
-    let change = |flags: &str| {
-        desk.run(
-            &commands("upgrade")
-                .replace("image.tag=0.4.1", flags)
-                .replace("--wait", ""),
-        )
-    };
     change("'nodes.machines={a1}'");
     desk.run("kubectl --context source label node a2 isthmus.node-restriction.kubernetes.io/data-");
     desk.until("domain-ctl get nodes | grep '^a2.*diskless.* now '");
