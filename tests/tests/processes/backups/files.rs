@@ -175,7 +175,7 @@ fn objects() -> BackupFiles {
     };
     let file = |it| {
         (
-            format!("objects/{}/secrets/{it}.yaml", it % 500),
+            format!("objects/{}/secrets/{it}.yaml", it % (count / 200)),
             format!("{SECRET} {it:width$}"),
         )
     };

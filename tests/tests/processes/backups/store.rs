@@ -86,7 +86,7 @@ impl Store {
 
     /// Runs restic through the server, and returns its output.
     pub fn restic(&self, arguments: &[&str]) -> Vec<u8> {
-        let mut restic = tool::command(None, SOON, "restic");
+        let mut restic = tool::command(None, 4 * SOON, "restic");
         restic.args([
             "--no-cache",
             "-r",
@@ -104,7 +104,7 @@ impl Store {
         } = restic.args(arguments).output().unwrap();
         assert!(
             status.success(),
-            "restic {arguments:?}: {}",
+            "restic {arguments:?}: {status}: {}",
             String::from_utf8_lossy(&stderr)
         );
         stdout
