@@ -81,6 +81,15 @@ fn each_role_has_its_own_pods() {
 }
 
 #[test]
+fn a_site_is_shared_only_on_request() {
+    for is_shared in [false, true] {
+        let rendered = render(&format!("nodes.site=one nodes.join.shareSite={is_shared}"));
+        let node = pods(&rendered)["node"].to_string();
+        assert_eq!(node.contains("--share-site"), is_shared);
+    }
+}
+
+#[test]
 fn kubernetes_never_restarts_a_data_node_or_a_device_pod_by_itself() {
     let rendered = render("nodes.site=one");
     for name in ["node", "devices"] {

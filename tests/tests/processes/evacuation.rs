@@ -56,6 +56,11 @@ fn a_node_is_evacuated_under_a_writer_through_an_interruption_and_a_dead_target(
     assert!(said.contains("its site has no other data node"), "{said}");
     let first = add_store(&mut cluster);
 
+    cluster.done(&["publish", "volume", DEMO, "--node", "store-1"]);
+    let said = cluster.refused(&EVACUATE);
+    assert!(said.contains("move its pod away"), "{said}");
+    cluster.until_done(&["unpublish", "volume", DEMO, "--node", "store-1"], SOON);
+
     // One volume that can't move keeps all where they are.
     cluster.done(&["create", "volume", "full", "--size", "4MiB"]);
     cluster.done(&["add", "replica", "volume", "full", "--node", "a1", "--wait"]);

@@ -327,6 +327,7 @@ fn a_site_is_not_shared_with_a_second_kubernetes_cluster_by_accident() {
         join("a2", "token")
     );
     machines.fails(&other, "already uses the site name site-a");
+    machines.fails(&other, "nodes.join.shareSite=true");
     machines.run(&format!("{other} --share-site"));
     machines.fails(
         &format!("isthmusd init x --sites site-a,site-a {}", flags("b1")),

@@ -113,7 +113,8 @@ fn a_token_never_claims_a_node_and_an_attempt_is_repeated_only_until_the_first_s
     }
     cluster.done(join(10, "b3", 1));
     cluster.refused(join(10, "b3", 2));
-    cluster.refused(join(10, "b4", 1));
+    let said = cluster.refused(join(10, "b4", 1)).to_string();
+    assert!(said.contains("repeat with --name b3"), "{said}");
     cluster.done(join(10, "b3", 1));
     assert_eq!(cluster.catalog.joining.tokens[&TOKEN].uses_left, Some(1));
     cluster
