@@ -51,6 +51,23 @@ pub fn describe(catalog: &Catalog, id: VolumeId, bytes: u64) -> Option<VolumeDes
     })
 }
 
+/// Takes the labels off a new volume if its original is in this cluster, so that it joins none of that one's schedules and
+/// protections. Returns a note for the user if it had any.
+pub fn set_apart(
+    catalog: &Catalog,
+    original: &str,
+    name: &str,
+    new: &mut NewVolume,
+) -> Option<String> {
+    if new.labels.is_empty() || catalog.volumes.named(original).is_none() {
+        return None;
+    }
+    new.labels.clear();
+    Some(format!(
+        "volume {name} has none of the labels of {original}, so that it joins none of its schedules and protections: to add them, use domain-ctl label volume {name}"
+    ))
+}
+
 /// The volume `name` with the described settings, and a note for each setting that this cluster can't apply.
 #[must_use]
 pub fn new_volume(

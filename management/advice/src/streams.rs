@@ -104,7 +104,13 @@ pub fn import(
         (found.zip(header.base.as_ref())).and_then(|(it, base)| copy_of(catalog, it.0, base));
     let (destination, notes) = match (found, &header.base) {
         (None, None) => {
-            let (new, notes) = descriptions::new_volume(catalog, name, &header.volume);
+            let (mut new, mut notes) = descriptions::new_volume(catalog, name, &header.volume);
+            notes.extend(descriptions::set_apart(
+                catalog,
+                &header.volume.name,
+                name,
+                &mut new,
+            ));
             (Destination::New(new), notes)
         }
         (Some(_), None) if !in_place => {

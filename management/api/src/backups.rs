@@ -297,7 +297,7 @@ pub struct RestoredVolume {
     pub name: String,
     /// Its name in the backup. By default the same name; for a new volume, else the only one that there is.
     pub from: Option<String>,
-    /// For a new volume: its labels, instead of those in the backup.
+    /// For a new volume: its labels. By default, those in the backup, or none while the original exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<BTreeMap<String, String>>,
 }

@@ -148,7 +148,7 @@ fn full_and_incremental_streams_reproduce_a_volume_and_bad_ones_change_nothing()
     });
     assert_eq!(
         (copy.on_peer_loss, copy.labels.len(), copy.snapshots),
-        (isthmus_api::OnPeerLoss::Suspend, 1, 1)
+        (isthmus_api::OnPeerLoss::Suspend, 0, 1)
     );
 
     write(&cluster, "copy", [20], 3);

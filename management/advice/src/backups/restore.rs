@@ -118,8 +118,17 @@ pub(super) fn from_versions(
             None => {
                 let mut description = description(source);
                 description.labels = target.labels.clone().unwrap_or(description.labels);
-                let (volume, remarks) = descriptions::new_volume(catalog, name, &description);
+                let (mut volume, remarks) = descriptions::new_volume(catalog, name, &description);
                 notes.extend(remarks);
+                if target.labels.is_none() {
+                    let original = version.current_name(catalog);
+                    notes.extend(descriptions::set_apart(
+                        catalog,
+                        original,
+                        name,
+                        &mut volume,
+                    ));
+                }
                 Destination::New(volume)
             }
         };
