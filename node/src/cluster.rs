@@ -236,6 +236,10 @@ impl ClusterAccess for Cluster {
         sampling::gather(&self.own, volume).await
     }
 
+    async fn past_events(&self) -> Vec<isthmus_advice::timeline::NodeEvent> {
+        sampling::gather_events(&self.own).await
+    }
+
     async fn scrub(&self, node: NodeId, volume: VolumeId) -> ScrubOutcome {
         scrub::ask(&self.own, node, volume).await
     }

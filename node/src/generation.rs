@@ -190,6 +190,8 @@ pub fn remove_others(folder: &Path, lineage: &Lineage) -> anyhow::Result<()> {
 
 /// Starts this program anew in this process, as it was started. Returns only where that fails.
 pub fn start_anew() -> anyhow::Error {
+    // The exec ends the history's process, and nothing waits for it afterwards. This reaps that of the previous exec.
+    while let Ok(Some(_)) = rustix::process::wait(rustix::process::WaitOptions::NOHANG) {}
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();
     let error = std::process::Command::new("/proc/self/exe")

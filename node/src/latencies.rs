@@ -1,9 +1,10 @@
-//! The latencies of the last hours, for charts (decision 48). [`crate::sampling`] fills them.
+//! The latencies and rates of the last week, for charts (decision 48). [`crate::sampling`] fills them, and [`crate::history`] saves them.
 //!
-//! Reading order: `series` (one bounded series), `ledger` (all of a node's).
+//! Reading order: `point` (one interval of one series), `sample` (one interval of all series), `ledger` (all of a node's samples).
 
 mod ledger;
-mod series;
+mod point;
+mod sample;
 
 pub use ledger::{Ledger, Totals};
-pub use series::FINE_SECONDS;
+pub use sample::{SampleId, Tier};

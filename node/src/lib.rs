@@ -19,6 +19,7 @@ mod diagnosis;
 mod diagnostics;
 mod founding;
 mod generation;
+mod history;
 mod io_flusher;
 mod job_progress;
 mod kvdb_recovery;
@@ -107,6 +108,9 @@ enum Command {
         /// The attachment's folder
         folder: PathBuf,
     },
+    /// Keep a node's history on disk; started by run
+    #[command(hide = true)]
+    HistoryStore(history::store::Options),
     /// List the volumes in a stopped node's data directory, or copy one to a raw file
     Salvage(salvage::Options),
     /// Force a new generation on the last data node, if its kvdb files are damaged
@@ -207,6 +211,7 @@ fn act(arguments: Arguments) -> anyhow::Result<ExitCode> {
             isthmus_disk::modes::make_new_files_private();
             run::run(config, &form_without, &pod)
         }
+        Command::HistoryStore(options) => history::store::run(&options),
         Command::Init(wanted) => setup::init::init(&wanted),
         Command::Join(wanted) => setup::join::join(&wanted),
         Command::Config {

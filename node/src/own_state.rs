@@ -6,8 +6,8 @@ use crate::certificates::report;
 use crate::diagnosis;
 use crate::founding::meeting::Founding;
 use crate::generation::Generation;
+use crate::history::History;
 use crate::job_progress::JobProgress;
-use crate::latencies::Ledger;
 use crate::limits::needs::Needs;
 use crate::links::Links;
 use crate::neighbours::Neighbours;
@@ -25,7 +25,6 @@ use isthmusd_data_path::clock::now_ms;
 use isthmusd_data_path::pages::Span;
 use isthmusd_data_path::peers::Outlet;
 use isthmusd_data_path::serve::{DataPath, DataPathState};
-use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,8 +37,8 @@ pub struct OwnState {
     pub https_url: Option<String>,
     /// The same by its other names.
     pub https_aliases: Vec<String>,
-    /// What it has timed in the last hours.
-    pub latencies: Mutex<Ledger>,
+    /// What it has timed and seen in the last week.
+    pub history: Arc<History>,
     /// Where it serves NBD over TLS.
     pub nbds_address: Option<String>,
     /// Its PEM files.

@@ -14,6 +14,7 @@ use crate::founding::meeting::Founding;
 use crate::founding::plan::Plan;
 use crate::founding::record::Record;
 use crate::generation::{self, Generation};
+use crate::history::mirror;
 use crate::job_progress::JobProgress;
 use crate::limits::needs::Needs;
 use crate::limits::{open_files, threads};
@@ -189,7 +190,7 @@ async fn live(
         name: config.node.clone(),
         https_url: https_url(config),
         https_aliases: https_aliases(config),
-        latencies: parking_lot::Mutex::default(),
+        history: Arc::default(),
         nbds_address: (config.listen.nbds).map(|it| visitors::reached_at(config, it).to_string()),
         tls: config.tls.clone(),
         store: store.clone(),
@@ -246,6 +247,12 @@ async fn live(
         "the record of latencies",
         sampling::record(Arc::clone(&own)),
     );
+    if config.role_of(config.this_member()) != isthmus_config::NodeRole::Diskless {
+        let recording = sampling::record_events(Arc::clone(&own));
+        parts.run("the record of events", recording);
+        let saving = mirror::run(Arc::clone(&own.history), config.data_dir.clone());
+        parts.run("the history's files", saving);
+    }
     parts.run("certificate renewal", upkeep::run(Arc::clone(&own.keeper)));
     let refusing = Arc::clone(&own.removals).follow(Arc::clone(&transport));
     parts.run("the check for removed nodes", refusing);

@@ -15,12 +15,12 @@ use isthmus_transport::{Answer, Handler, Lane, SessionId, Tunnel};
 use isthmusd_data_path::alarm::Alarm;
 use isthmusd_data_path::detour;
 use isthmusd_data_path::pages::Span;
-use isthmusd_data_path::peers::SERVICE_LATENCIES;
 use isthmusd_data_path::peers::{
     SERVICE_CATALOG, SERVICE_CERTIFICATES, SERVICE_CLIENT, SERVICE_CONFIRM, SERVICE_DIAGNOSTICS,
     SERVICE_FOUNDING, SERVICE_KVDB, SERVICE_PLACING, SERVICE_PROBE, SERVICE_RUNTIME, SERVICE_SCRUB,
     SERVICE_VISITORS,
 };
+use isthmusd_data_path::peers::{SERVICE_EVENTS, SERVICE_LATENCIES};
 use isthmusd_data_path::serve::DataPath;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -112,6 +112,7 @@ impl Handler for Switchboard {
                 SERVICE_RUNTIME => serde_json::to_vec(&own.runtime(Span::decode(&request)).await)
                     .map_or_else(|_| Bytes::new(), Bytes::from),
                 SERVICE_LATENCIES => sampling::answer(&own, &request),
+                SERVICE_EVENTS => sampling::answer_events(&own),
                 SERVICE_CATALOG => detour::newer_catalog(&kvdb, &request),
                 SERVICE_CONFIRM => kvdb.confirmed_catalog().await,
                 SERVICE_FOUNDING => Arc::clone(&own.founding).answer(peer, request).await,

@@ -21,6 +21,7 @@ mod events;
 mod export;
 mod far;
 mod founding;
+mod history;
 mod importing;
 mod installing;
 mod intake;

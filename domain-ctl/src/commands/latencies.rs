@@ -1,14 +1,20 @@
-//! The latencies of the last hours.
+//! The latencies of the last hours or days.
 
+use crate::arguments::Time;
 use crate::client::Client;
 use crate::commands::NOTHING_FOUND;
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
-use isthmus_api::{LatencyKind, LatencySeries, VolumeQuery, endpoints};
+use isthmus_api::{LatencyKind, LatencyQuery, LatencySeries, endpoints};
 
-/// `get latencies [--volume NAME]`.
-pub fn get(client: &Client, volume: Option<&str>) -> Result<(), Failure> {
-    let list = client.call(&endpoints::list_latencies(&VolumeQuery::new(volume)))?;
+/// `get latencies [--volume NAME] [--since TIME]`.
+pub fn get(client: &Client, volume: Option<String>, since: Option<Time>) -> Result<(), Failure> {
+    let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+    let seconds = since.map(|it| now_ms.saturating_sub(it.first_ms(now_ms)).div_ceil(1000));
+    let list = client.call(&endpoints::list_latencies(&LatencyQuery {
+        volume,
+        seconds,
+    }))?;
     output::print(&list, |list| {
         let rows = list.items.iter();
         let rows: Vec<_> = rows.filter_map(|it| row(it, list.observed.at_ms)).collect();

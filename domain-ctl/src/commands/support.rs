@@ -122,7 +122,7 @@ fn items(client: &Client, status: &Status) -> Vec<Item> {
     let lists = [
         endpoints::list_nodes().untyped(),
         endpoints::list_certificates().untyped(),
-        endpoints::list_latencies(&all).untyped(),
+        endpoints::list_latencies(&isthmus_api::LatencyQuery::default()).untyped(),
         endpoints::list_volumes().untyped(),
         endpoints::list_links().untyped(),
         endpoints::list_clients(&all).untyped(),

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use isthmus_advice::observation::Observations;
 use isthmus_advice::rejection::Unavailable;
 use isthmus_advice::telemetry::NodeTelemetry;
+use isthmus_advice::timeline::NodeEvent;
 use isthmus_api::{Diagnostics, LatencySeries, NodeProblem, ScrubOutcome};
 use isthmus_api::{KvdbView, LinkAction};
 use isthmus_catalog::{Answer, Catalog, Cause, Command, Lineage, RequestId};
@@ -118,6 +119,9 @@ pub trait ClusterAccess: Send + Sync + 'static {
 
     /// The latencies of a volume, or else of the nodes and their links.
     async fn latencies(&self, volume: Option<VolumeId>) -> Vec<LatencySeries>;
+
+    /// The events of the last week that the nodes have saved.
+    async fn past_events(&self) -> Vec<NodeEvent>;
 
     /// Has a node start a pass of the scrub over its replica of a volume.
     async fn scrub(&self, node: NodeId, volume: VolumeId) -> ScrubOutcome;

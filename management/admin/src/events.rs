@@ -20,6 +20,11 @@ impl Handler for endpoints::list_events {
 
     async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = gather::facts_of_nodes(api.cluster.as_ref()).await;
-        Ok(timeline::list(&facts, self.query.after.unwrap_or(0)))
+        let after = self.query.after.unwrap_or(0);
+        let mut list = timeline::list(&facts, after);
+        if after == 0 {
+            timeline::add_past(&mut list, &facts, api.cluster.past_events().await);
+        }
+        Ok(list)
     }
 }

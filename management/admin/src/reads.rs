@@ -10,7 +10,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use isthmus_advice::facts::Facts;
 use isthmus_advice::{domains, explain, failovers, links, nodes, verdict, volumes};
-use isthmus_api::{LabelList, LatencyList, ObservedVolume, endpoints};
+use isthmus_api::{LabelList, LatencyList, LatencyQuery, ObservedVolume, endpoints};
 use std::sync::Arc;
 
 /// Answers endpoints that only show a view of the gathered facts.
@@ -84,14 +84,19 @@ impl Handler for endpoints::explain_domain {
 }
 
 impl Handler for endpoints::list_latencies {
-    const QUERY: &str = "volume";
-
     async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = facts_of_nodes(api.cluster.as_ref()).await;
         let volume = self.query.volume.map(|name| facts.volume_named(&name));
         let volume = volume.transpose()?.map(|(id, _)| id);
+        let seconds = self.query.seconds.unwrap_or(LatencyQuery::SECONDS_DEFAULT);
+        let since_ms = facts.now_ms.saturating_sub(seconds.saturating_mul(1000));
+        let mut items = api.cluster.latencies(volume).await;
+        items.retain_mut(|series| {
+            series.points.retain(|point| point.at_ms >= since_ms);
+            !series.points.is_empty()
+        });
         Ok(LatencyList {
-            items: api.cluster.latencies(volume).await,
+            items,
             observed: facts.observed(),
         })
     }

@@ -250,6 +250,10 @@ impl ClusterAccess for Memory {
         Vec::new()
     }
 
+    async fn past_events(&self) -> Vec<isthmus_advice::timeline::NodeEvent> {
+        Vec::new()
+    }
+
     async fn scrub(&self, node: NodeId, _: VolumeId) -> isthmus_api::ScrubOutcome {
         match self.observations.lock()[&node].said() {
             Some(_) => isthmus_api::ScrubOutcome::Started,

@@ -40,6 +40,14 @@ pub fn events(facts: &Facts) -> Vec<LinkEvent> {
     events
 }
 
+/// The names of both ends of each link in [`events`], the one that speaks for it first.
+pub(crate) fn ends(facts: &Facts) -> BTreeSet<(String, String)> {
+    let said = |(one, other)| said_by_either(facts, one, other);
+    let ends = pairs(facts).into_iter().filter_map(said);
+    ends.map(|(from, to, _)| (facts.node_name(from), facts.node_name(to)))
+        .collect()
+}
+
 /// Refuses a volume whose replicas would be on these nodes, where an end that answers finds a link between them too slow (action `refuse-new`).
 ///
 /// # Errors

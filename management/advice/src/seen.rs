@@ -1,6 +1,7 @@
 //! What the nodes that answer saw happen to other nodes and to volumes. Each speaks for itself: if only one misses a node, the link is the cause.
 
 use crate::facts::Facts;
+use crate::telemetry::NodeTelemetry;
 use isthmus_api::{LinkRuntime, LinkState, SeenEvent, SeenKind};
 use isthmus_catalog::Catalog;
 use isthmus_engine::NodeId;
@@ -13,16 +14,22 @@ pub fn events(facts: &Facts) -> Vec<SeenEvent> {
     let mut events = Vec::new();
     let answering = facts.observations.values().filter(|seen| seen.answers);
     for said in answering.filter_map(|seen| seen.runtime.as_ref()) {
-        events.extend_from_slice(&said.freezes);
-        events.extend(said.certificates.iter().flat_map(|it| it.events.clone()));
-        for link in &said.links {
-            events.extend(of_peer(facts, &said.name, link));
-        }
+        events.extend(of_node(&facts.catalog, said));
     }
     events.sort_by_key(|event| event.at_ms);
     events.drain(..events.len().saturating_sub(EVENTS_MAX));
     events.extend(at_one_site(&facts.catalog));
     events.sort_by_key(|event| event.at_ms);
+    events
+}
+
+/// Those that one node still has.
+pub(crate) fn of_node(catalog: &Catalog, said: &NodeTelemetry) -> Vec<SeenEvent> {
+    let mut events = said.freezes.clone();
+    events.extend(said.certificates.iter().flat_map(|it| it.events.clone()));
+    for link in &said.links {
+        events.extend(of_peer(catalog, &said.name, link));
+    }
     events
 }
 
@@ -56,7 +63,7 @@ fn at_one_site(catalog: &Catalog) -> impl Iterator<Item = SeenEvent> {
 }
 
 /// When the node at the other end of a link fell silent, and when it answered again.
-fn of_peer(facts: &Facts, from: &str, link: &LinkRuntime) -> Vec<SeenEvent> {
+fn of_peer(catalog: &Catalog, from: &str, link: &LinkRuntime) -> Vec<SeenEvent> {
     let (mut events, mut before, mut since_ms) = (Vec::new(), LinkState::Unknown, 0);
     for change in &link.changes {
         if let Some(kind) = SeenKind::of_link(before, change.state) {
@@ -67,7 +74,7 @@ fn of_peer(facts: &Facts, from: &str, link: &LinkRuntime) -> Vec<SeenEvent> {
                 at_ms: change.at_ms,
                 from: from.to_owned(),
                 kind,
-                subject: facts.node_name(NodeId(link.peer)),
+                subject: catalog.node_name(NodeId(link.peer)),
                 since_ms,
                 reason: change.reason.clone(),
             });
@@ -78,7 +85,7 @@ fn of_peer(facts: &Facts, from: &str, link: &LinkRuntime) -> Vec<SeenEvent> {
         at_ms: fault.since_ms,
         from: from.to_owned(),
         kind: SeenKind::PathFault,
-        subject: facts.node_name(NodeId(link.peer)),
+        subject: catalog.node_name(NodeId(link.peer)),
         since_ms: fault.since_ms,
         reason: fault.reason.clone(),
     }));

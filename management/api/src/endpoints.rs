@@ -34,12 +34,12 @@ endpoints! {
     get_status: Viewer GET "/v1/status" => Status [200 "OK"];
     /// The audit trail: who changed what, when and why, oldest first
     /// With `accept: text/event-stream`, the answer is a stream of server-sent events. Each message is an EventList of the new events;
-    /// its ID is the revision to resume after, with `after` or `last-event-id`. The first message repeats all that the nodes have seen.
+    /// its ID is the revision to resume after, with `after` or `last-event-id`. The first message repeats the latest that the nodes have seen.
     /// A stream ends after 30 s, so that credentials are checked again.
     list_events: Viewer GET "/v1/events" query(EventsQuery) => EventList [200 "OK"] or [503 "Too many streams"];
-    /// The latencies of the last six hours, which each reachable node has kept since it started
+    /// The latencies that the reachable nodes have kept, for up to a week
     /// Without `volume`, the series are those of the nodes and the links.
-    list_latencies: Viewer GET "/v1/latencies" query(VolumeQuery)
+    list_latencies: Viewer GET "/v1/latencies" query(LatencyQuery)
         => LatencyList [200 "OK"] or [404 "No such volume", 503 "This node does not know the volume, and reaches no majority"];
     /// The links between the data domains
     list_links: Viewer GET "/v1/links" => LinkList [200 "OK"];

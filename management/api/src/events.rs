@@ -26,7 +26,7 @@ pub struct Event {
     pub refused: bool,
 }
 
-/// A state change of a link between two data domains. Only the measuring node remembers it, until it restarts.
+/// A state change of a link between two data domains. Only the measuring node remembers it, for a week.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LinkEvent {
@@ -40,7 +40,7 @@ pub struct LinkEvent {
 }
 
 /// The kind of an event that a node observed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum SeenKind {
     /// Another node does not answer: it died, or is cut off.
@@ -101,7 +101,7 @@ impl SeenKind {
     }
 }
 
-/// Something that happened to a node or volume. Only the observing node remembers it, until it restarts.
+/// Something that happened to a node or volume. Only the observing node remembers it, for a week.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SeenEvent {
@@ -127,10 +127,11 @@ pub struct EventList {
     pub items: Vec<Event>,
     /// The list is complete from this revision on; older events are no longer kept.
     pub complete_from: u64,
-    /// Link changes that the reachable nodes have seen since they started, oldest first; not filtered by `after`.
+    /// Link changes that the reachable nodes have seen, oldest first. With `after`, only the latest since the nodes started.
     #[serde(default)]
     pub links: Vec<LinkEvent>,
-    /// The last 256 node and volume events that the reachable nodes have seen, and the last 256 intervals at one site; oldest first, and not filtered by `after`.
+    /// Node and volume events that the reachable nodes have seen, and the last 256 intervals at one site; oldest first.
+    /// With `after`, only the last 256 events since the nodes started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<SeenEvent>,
     /// The revision of the first event that does not match its digest or follow its predecessor; null if the trail is intact.

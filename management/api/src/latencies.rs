@@ -1,7 +1,26 @@
-//! How long things took in the last hours. Each node keeps its own in memory, from its start on.
+//! How long things took in the last week. Each node keeps its own.
 
 use crate::observed::Observed;
 use serde::{Deserialize, Serialize};
+
+/// How long a node keeps its latencies and events.
+pub const HISTORY_SECONDS: u64 = 7 * 86_400;
+
+/// Selects latencies.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LatencyQuery {
+    /// List only the items of this volume.
+    pub volume: Option<String>,
+    /// How far back to list; six hours by default. Nodes keep a week.
+    pub seconds: Option<u64>,
+}
+
+impl LatencyQuery {
+    /// Six hours.
+    pub const SECONDS_DEFAULT: u64 = 6 * 3600;
+}
 
 /// The measured operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -18,7 +37,7 @@ pub enum LatencyKind {
     RoundTrip,
 }
 
-/// An interval of ten seconds, or up to two minutes if it is older. Intervals without measurements have no point.
+/// An interval of ten seconds; up to two minutes after ten minutes, and up to an hour after six hours. Intervals without measurements have no point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LatencyPoint {
@@ -35,11 +54,11 @@ pub struct LatencyPoint {
     /// The bytes that these reads or writes moved. Omitted for other kinds, and by nodes before 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
-    /// The median latency over the whole interval, however long that is, in microseconds. It is interpolated within histogram buckets
+    /// The median latency over the whole interval, in microseconds; for an hour, the mean of its medians. It is interpolated within histogram buckets
     /// that are a factor of two apart, and is at most 34 s. Omitted for round trips, and by nodes before 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p50_us: Option<u32>,
-    /// The 99th percentile, estimated like `p50_us`.
+    /// The 99th percentile, estimated like `p50_us`; for an hour, the highest of any two minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p99_us: Option<u32>,
 }

@@ -1,14 +1,21 @@
-//! All series of one node.
+//! A node's samples: one every ten seconds for ten minutes, one every two minutes for six hours, and one an hour for a week.
 
-use super::series::Series;
-use isthmus_api::{LatencyKind, LatencySeries};
+use super::point::Point;
+use super::sample::{Sample, SampleId, Subject, Tier, VOLUMES_MAX};
+use isthmus_api::{HISTORY_SECONDS, LatencyKind, LatencySeries};
 use isthmus_engine::{NodeId, VolumeId};
-use isthmus_host::{Figures, Served};
+use isthmus_host::{Figures, Histogram, Served};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-/// Volumes with series of their own: about 40 KiB each after six busy hours. The others count only for the node as a whole.
-const VOLUMES_MAX: usize = 1000;
 const KINDS: [LatencyKind; 3] = [LatencyKind::Write, LatencyKind::Read, LatencyKind::Journal];
+/// Samples of the first tier become one of the second after this many seconds.
+const MERGES: [(Tier, Tier, u64); 2] = [
+    (Tier::TenSeconds, Tier::TwoMinutes, 600),
+    (Tier::TwoMinutes, Tier::Hour, 6 * 3600),
+];
+/// A week takes at most 440. This holds the bound even where the wall clock jumps.
+const SAMPLES_MAX: usize = 512;
 
 /// A replica's timings for each of [`KINDS`]: about 600 bytes, or no allocation if it has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,9 +25,9 @@ pub struct Totals(Option<Box<[Served; KINDS.len()]>>);
 #[derive(Debug, Default)]
 pub struct Ledger {
     before: BTreeMap<VolumeId, Totals>,
-    node: [Series; KINDS.len()],
-    volumes: BTreeMap<VolumeId, [Series; KINDS.len()]>,
-    round_trips: BTreeMap<NodeId, Series>,
+    /// The newest sample's two minutes, and their latencies so far.
+    slot: (u64, BTreeMap<Subject, Histogram>),
+    samples: BTreeMap<SampleId, Sample>,
 }
 
 impl Totals {
@@ -44,115 +51,122 @@ impl Ledger {
         totals: BTreeMap<VolumeId, Totals>,
         round_trips: impl Iterator<Item = (NodeId, u64)>,
     ) {
-        self.volumes.retain(|volume, all| {
-            let left = all.each_mut().map(|series| series.prune(at_seconds));
-            left.contains(&true) && totals.contains_key(volume)
+        let mut served = self.served_since_last(totals);
+        for (peer, median_us) in round_trips {
+            let latency = &mut served.entry(Subject::RoundTrip(peer)).or_default().latency;
+            latency.note(Duration::from_micros(median_us));
+        }
+        let (tier, slot) = (Tier::TenSeconds, Tier::TwoMinutes.slot(at_seconds));
+        if self.slot.0 != slot {
+            self.slot = (slot, BTreeMap::new());
+        }
+        let points = BTreeMap::from_iter(served.into_iter().filter_map(|(subject, served)| {
+            let slot = self.slot.1.entry(subject).or_default();
+            slot.add(&served.latency);
+            Some((
+                subject,
+                Point::new(at_seconds, tier.seconds(), &served, slot)?,
+            ))
+        }));
+        if !points.is_empty() {
+            let sample = Sample::new(points, VOLUMES_MAX);
+            self.samples.insert(SampleId { at_seconds, tier }, sample);
+        }
+        self.compact(at_seconds);
+    }
+
+    /// The series of a volume, or else of the node, that have points. Those after `now_seconds` are from a wrong clock.
+    pub fn list(
+        &self,
+        node: &str,
+        volume: Option<VolumeId>,
+        now_seconds: u64,
+        name_of: impl Fn(NodeId) -> Option<String>,
+    ) -> Vec<LatencySeries> {
+        let mut series = BTreeMap::<Subject, Vec<&Point>>::new();
+        let past = (self.samples.iter()).take_while(|(id, _)| id.at_seconds <= now_seconds);
+        for (subject, point) in past.flat_map(|(_, sample)| sample.of(volume)) {
+            series.entry(*subject).or_default().push(point);
+        }
+        let shown = series.into_iter().filter_map(|(subject, points)| {
+            let (kind, peer) = match subject {
+                Subject::Node(kind) | Subject::Volume(_, kind) => (kind, None),
+                Subject::RoundTrip(peer) => (LatencyKind::RoundTrip, Some(name_of(peer)?)),
+            };
+            Some(LatencySeries {
+                node: node.to_owned(),
+                kind,
+                peer,
+                points: points.iter().map(|it| it.shown(kind)).collect(),
+            })
         });
-        let mut together: [Served; KINDS.len()] = Default::default();
+        shown.collect()
+    }
+
+    pub fn ids(&self) -> impl Iterator<Item = SampleId> {
+        self.samples.keys().copied()
+    }
+
+    /// A sample as it is saved.
+    pub fn encode(&self, id: SampleId) -> Option<Vec<u8>> {
+        self.samples.get(&id)?.encode()
+    }
+
+    /// Adds a saved sample, unless it can't be read.
+    pub fn restore(&mut self, id: SampleId, bytes: &[u8]) {
+        if let Some(sample) = Sample::decode(bytes) {
+            self.samples.entry(id).or_insert(sample);
+        }
+    }
+
+    fn served_since_last(
+        &mut self,
+        totals: BTreeMap<VolumeId, Totals>,
+    ) -> BTreeMap<Subject, Served> {
+        let mut all = BTreeMap::<Subject, Served>::new();
         for (volume, now) in &totals {
             let before = self.before.get(volume).and_then(|it| it.0.as_deref());
             let Some(now) = now.0.as_deref().filter(|now| Some(*now) != before) else {
                 continue;
             };
-            if self.volumes.len() < VOLUMES_MAX {
-                self.volumes.entry(*volume).or_default();
-            }
-            for (kind, now) in now.iter().enumerate() {
+            for (index, (now, kind)) in now.iter().zip(KINDS).enumerate() {
                 // A replica that was made anew counts from zero.
-                let since = before.and_then(|before| now.since(&before[kind]));
+                let since = before.and_then(|before| now.since(&before[index]));
                 let served = since.as_ref().unwrap_or(now);
-                together[kind].add(served);
-                if let Some(all) = self.volumes.get_mut(volume) {
-                    all[kind].note(at_seconds, served);
+                for subject in [Subject::Node(kind), Subject::Volume(*volume, kind)] {
+                    all.entry(subject).or_default().add(served);
                 }
             }
         }
         self.before = totals;
-        for (series, served) in self.node.iter_mut().zip(&together) {
-            series.prune(at_seconds);
-            series.note(at_seconds, served);
-        }
-        self.round_trips.retain(|_, it| it.prune(at_seconds));
-        for (peer, median_us) in round_trips {
-            let series = self.round_trips.entry(peer).or_default();
-            series.note_round_trip(at_seconds, median_us);
-        }
+        all
     }
 
-    /// The series of a volume, or else of the node, that have points.
-    pub fn list(
-        &self,
-        node: &str,
-        volume: Option<VolumeId>,
-        name_of: impl Fn(NodeId) -> Option<String>,
-    ) -> Vec<LatencySeries> {
-        let shown = |kind, peer, series: &Series| LatencySeries {
-            node: node.to_owned(),
-            kind,
-            peer,
-            points: series.points(kind),
-        };
-        let timed = volume.map_or(Some(&self.node), |id| self.volumes.get(&id));
-        let timed = timed.into_iter().flatten().zip(KINDS);
-        let timed = timed.map(|(series, kind)| shown(kind, None, series));
-        let links = self.round_trips.iter().filter(|_| volume.is_none());
-        let links = links.filter_map(|(peer, series)| {
-            Some(shown(LatencyKind::RoundTrip, Some(name_of(*peer)?), series))
-        });
-        let all = timed.chain(links);
-        all.filter(|series| !series.points.is_empty()).collect()
+    /// Merges whole intervals only, so that each sample is saved once.
+    fn compact(&mut self, now_seconds: u64) {
+        for (short, tier, after_seconds) in MERGES {
+            let open = tier.slot(now_seconds.saturating_sub(after_seconds));
+            let is_due = |id: &SampleId| id.tier == short && tier.slot(id.at_seconds) < open;
+            let due = Vec::from_iter(self.ids().filter(is_due));
+            let is_same = |one: &SampleId, other: &SampleId| {
+                tier.slot(one.at_seconds) == tier.slot(other.at_seconds)
+            };
+            for ids in due.chunk_by(is_same) {
+                let at_seconds = ids[ids.len() - 1].at_seconds;
+                let parts = ids.iter().filter_map(|id| self.samples.remove(id));
+                let merged = Sample::merged(parts, tier);
+                self.samples.insert(SampleId { at_seconds, tier }, merged);
+            }
+        }
+        let oldest = now_seconds.saturating_sub(HISTORY_SECONDS);
+        self.samples.retain(|id, _| id.at_seconds >= oldest);
+        let mut ids = Vec::from_iter(self.ids());
+        ids.sort_by_key(|id| id.at_seconds.abs_diff(now_seconds));
+        for id in ids.iter().skip(SAMPLES_MAX) {
+            self.samples.remove(id);
+        }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::series::tests::served;
-    use super::*;
-
-    fn note(ledger: &mut Ledger, at_seconds: u64, writes: &[(u64, &[(u64, u64)])]) {
-        let totals = writes.iter();
-        let totals = totals.map(|(id, each)| {
-            let figures = Figures {
-                writes: served(each),
-                ..Figures::default()
-            };
-            (VolumeId(*id), Totals::of(&figures))
-        });
-        ledger.note(at_seconds, totals.collect(), std::iter::empty());
-    }
-
-    fn means(ledger: &Ledger, volume: Option<u64>) -> Vec<u32> {
-        let all = ledger.list("a1", volume.map(VolumeId), |_| None);
-        let points = all.into_iter().flat_map(|series| series.points);
-        points.map(|point| point.mean_us).collect()
-    }
-
-    #[test]
-    fn a_point_is_what_happened_since_the_sample_before() {
-        let mut ledger = Ledger::default();
-        note(&mut ledger, 10, &[(1, &[(10, 100)]), (2, &[(30, 300)])]);
-        note(
-            &mut ledger,
-            20,
-            &[(1, &[(10, 100), (10, 500)]), (2, &[(30, 300)])],
-        );
-        note(&mut ledger, 30, &[(1, &[(2, 70)])]);
-        let points = ledger.node[0].points(LatencyKind::Write).into_iter();
-        let points = points.map(|it| (it.bytes.unwrap() / 4096, it.p50_us.unwrap()));
-        assert_eq!(Vec::from_iter(points), [(40, 341), (10, 384), (2, 96)]);
-        assert_eq!(means(&ledger, Some(1)), [100, 500, 70]);
-        assert_eq!(means(&ledger, None), [250, 500, 70]);
-        assert!(means(&ledger, Some(2)).is_empty(), "it was deleted");
-    }
-
-    #[test]
-    fn idle_volumes_take_no_place_and_busy_ones_past_the_limit_count_for_the_node() {
-        let mut ledger = Ledger::default();
-        let volumes = (0..5000).map(|id| (id, if id < 3000 { &[][..] } else { &[(1, 100)] }));
-        note(&mut ledger, 10, &volumes.collect::<Vec<_>>());
-        assert_eq!(ledger.volumes.len(), VOLUMES_MAX);
-        assert_eq!(means(&ledger, Some(3000)), [100]);
-        assert_eq!(ledger.node[0].points(LatencyKind::Write)[0].count, 2000);
-        assert_eq!(ledger.before[&VolumeId(0)], Totals(None));
-    }
-}
+mod tests;

@@ -87,7 +87,10 @@ impl Follower {
             if (self.caller.as_ref()).is_some_and(|it| it.lapse(&facts.catalog).is_some()) {
                 return None;
             }
-            let all = timeline::list(&facts, self.after);
+            let mut all = timeline::list(&facts, self.after);
+            if self.known.is_none() && self.after == 0 {
+                timeline::add_past(&mut all, &facts, self.cluster.past_events().await);
+            }
             self.after = all.items.last().map_or(self.after, |it| it.revision);
             let mut news = all.clone();
             let Some(known) = self.known.replace(all) else {

@@ -1,0 +1,157 @@
+//! `isthmusd history-store`: the child process that keeps the history in sled.
+
+use super::wire::{self, Batch, Entries, Failure, Reply};
+use anyhow::{Context, ensure};
+use rustix::process::{Signal, set_parent_process_death_signal};
+use std::io::{ErrorKind, Read, Write};
+use std::path::{Path, PathBuf};
+
+const FOLDER: &str = "history";
+/// The files never grow past this, and are only written while the disk has this much free.
+const BYTES_MAX: u64 = 64 << 20;
+/// sled has no limit of its own, so the files are recreated at this size. The rest is for what one batch can add.
+const RECREATE_AT_BYTES: u64 = 48 << 20;
+const CACHE_BYTES: u64 = 1 << 20;
+
+/// The flags of `isthmusd history-store`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// The node's data directory
+    data_dir: PathBuf,
+    /// Erase the files first
+    #[arg(long)]
+    recreate: bool,
+}
+
+/// Serves the node on standard input and output, until that ends.
+pub fn run(options: &Options) -> anyhow::Result<()> {
+    crate::parts::end_at_a_panic();
+    // The node's next start needs sled's lock at once.
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    if let Err(error) = serve(options) {
+        let failure = match check_room(&options.data_dir) {
+            Err(no_room) => no_room,
+            Ok(()) => Failure::Other(format!("{error:#}")),
+        };
+        send(&Err(failure))?;
+    }
+    Ok(())
+}
+
+fn serve(options: &Options) -> anyhow::Result<()> {
+    let store = Store::open(&options.data_dir, options.recreate)?;
+    send(&Ok(store.entries()?))?;
+    let (mut input, mut length) = (std::io::stdin().lock(), [0; 4]);
+    while input.read_exact(&mut length).is_ok() {
+        let mut body = wire::buffer(length)?;
+        input.read_exact(&mut body)?;
+        check_room(&options.data_dir)?;
+        store.apply(wire::decode(&body)?)?;
+        send(&Ok(Entries::new()))?;
+    }
+    Ok(())
+}
+
+fn send(reply: &Reply) -> anyhow::Result<()> {
+    let mut output = std::io::stdout().lock();
+    output.write_all(&wire::encode(reply)?)?;
+    Ok(output.flush()?)
+}
+
+fn check_room(data_dir: &Path) -> Result<(), Failure> {
+    match rustix::fs::statvfs(data_dir) {
+        Ok(disk) if disk.f_bavail.saturating_mul(disk.f_frsize) < BYTES_MAX => Err(Failure::NoRoom),
+        _ => Ok(()),
+    }
+}
+
+struct Store(sled::Db);
+
+impl Store {
+    fn open(data_dir: &Path, recreates: bool) -> anyhow::Result<Store> {
+        let folder = data_dir.join(FOLDER);
+        if recreates || !folder.exists() {
+            check_room(data_dir)?;
+            let removed = match folder.is_dir() {
+                true => std::fs::remove_dir_all(&folder),
+                false => std::fs::remove_file(&folder),
+            };
+            match removed {
+                Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+                // Unlike sled, this does not bring back a data directory that is gone.
+                _ => std::fs::create_dir(&folder),
+            }
+            .with_context(|| format!("can't create {}", folder.display()))?;
+        }
+        let config = sled::Config::new().path(folder).cache_capacity(CACHE_BYTES);
+        let store = Store(config.flush_every_ms(None).open()?);
+        store.check_size()?;
+        Ok(store)
+    }
+
+    fn entries(&self) -> sled::Result<Entries> {
+        let owned = |(key, value): (sled::IVec, sled::IVec)| (key.to_vec(), value.to_vec());
+        self.0.iter().map(|entry| entry.map(owned)).collect()
+    }
+
+    fn apply(&self, batch: Batch) -> anyhow::Result<()> {
+        let mut changes = sled::Batch::default();
+        for (key, value) in batch.added {
+            changes.insert(key, value);
+        }
+        for key in batch.removed {
+            changes.remove(key);
+        }
+        self.0.apply_batch(changes)?;
+        self.0.flush()?;
+        self.check_size()
+    }
+
+    fn check_size(&self) -> anyhow::Result<()> {
+        let bytes = self.0.size_on_disk()?;
+        ensure!(
+            bytes < RECREATE_AT_BYTES,
+            "its files have grown to {} MiB",
+            bytes >> 20
+        );
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::mirror::BATCH_BYTES;
+    use super::*;
+
+    const SAMPLE_BYTES: usize = 20 << 10;
+    const SAMPLES: u64 = 512;
+
+    fn sample(number: u64) -> (Vec<u8>, Vec<u8>) {
+        (number.to_be_bytes().to_vec(), vec![7; SAMPLE_BYTES])
+    }
+
+    fn bytes_under(path: &Path) -> u64 {
+        match std::fs::read_dir(path) {
+            Ok(entries) => entries.flatten().map(|it| bytes_under(&it.path())).sum(),
+            Err(_) => path.metadata().map_or(0, |it| it.len()),
+        }
+    }
+
+    #[test]
+    fn the_largest_history_fits_and_more_is_refused_within_the_limit() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open(folder.path(), false).unwrap();
+        let per_batch = (BATCH_BYTES / SAMPLE_BYTES + 1) as u64;
+        let add = |batch: u64| {
+            let added = (batch * per_batch..(batch + 1) * per_batch).map(sample);
+            store.apply(Batch {
+                added: added.collect(),
+                removed: Vec::new(),
+            })
+        };
+        let refused = (0..1000).find(|batch| add(*batch).is_err()).unwrap();
+        let bytes = bytes_under(folder.path());
+        println!("{} samples took {bytes} bytes", refused * per_batch);
+        assert!(refused * per_batch > SAMPLES && bytes < BYTES_MAX);
+    }
+}
