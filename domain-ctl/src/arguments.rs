@@ -28,7 +28,7 @@ pub use jobs::{JobManner, NamedJob};
 pub use labels::Label;
 pub use recovery::{Fence, Kvdb, Recover, Snapshot, Word};
 pub use rotation::{Rotate, RotateAuthority};
-pub use schedules::{CreateSchedule, NamedSchedule};
+pub use schedules::{CreateSchedule, NamedSchedule, SetSchedule};
 pub use snapshots::{
     ChangedBlocks, CreateSnapshot, DeleteSnapshot, Restore, RestoreManner, Snapshots,
 };
@@ -106,7 +106,7 @@ pub enum Explain {
         name: String,
     },
     /// A cluster domain
-    #[command(name = "clusterdomain", visible_aliases = ["cd", "domain"], aliases = ["clusterdomains", "domains"])]
+    #[command(name = "clusterdomain", visible_aliases = ["cd", "domain", "site"], aliases = ["clusterdomains", "domains", "sites"])]
     #[command(after_help = "Example:\n  domain-ctl explain clusterdomain site-a")]
     ClusterDomain {
         /// The cluster domain's name
@@ -176,7 +176,7 @@ pub struct Change {
 #[derive(Debug, Subcommand)]
 pub enum Activate {
     /// Let a cluster domain serve again
-    #[command(name = "clusterdomain", visible_aliases = ["cd", "domain"])]
+    #[command(name = "clusterdomain", visible_aliases = ["cd", "domain", "site"])]
     #[command(
         after_help = "Examples:\n  domain-ctl activate clusterdomain site-a --wait\n  domain-ctl activate clusterdomain --all\nWith --kubeconfig FILE, this goes through the operator of that Kubernetes cluster."
     )]
@@ -209,7 +209,7 @@ pub enum Activate {
 #[derive(Debug, Subcommand)]
 pub enum Deactivate {
     /// Stop a cluster domain from serving
-    #[command(name = "clusterdomain", visible_aliases = ["cd", "domain"])]
+    #[command(name = "clusterdomain", visible_aliases = ["cd", "domain", "site"])]
     #[command(
         after_help = "Examples:\n  domain-ctl deactivate clusterdomain site-a --dry-run\n  domain-ctl deactivate clusterdomain site-a --wait --reason 'power cut'\nWith --kubeconfig FILE, this goes through the operator of that Kubernetes cluster."
     )]

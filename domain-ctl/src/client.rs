@@ -141,7 +141,7 @@ impl Client {
             Method::GET if self.warned.replace(true) => {}
             Method::GET => output::complain(
                 "warning: no node reaches a majority of kvdb's voters; this is one node's last \
-                 known state and may be stale: see domain-ctl status",
+                 known state and may be stale",
             ),
             _ => self.keep_up(true),
         }

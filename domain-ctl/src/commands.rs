@@ -112,7 +112,7 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             Get::Capacity => capacity::get(&client),
             Get::Settings => settings::get(&client),
             Get::Links => links::get(&client),
-            Get::Latencies { volume } => latencies::get(&client, volume.as_deref()),
+            Get::Latencies { volume, since } => latencies::get(&client, volume, since),
             Get::Events(wanted) => events::get(&client, &wanted),
             Get::Certificates(wanted) => rotation::get(&client, &wanted),
             Get::Credentials(wanted) => credentials::get(&client, &wanted),
@@ -183,6 +183,9 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Delete {
             what: Delete::Repository(wanted),
         } => repositories::delete(&client, &wanted),
+        Command::Describe {
+            what: Describe::Repository { name },
+        } => repositories::describe(&client, name),
         Command::Describe {
             what: Describe::Backup(wanted),
         } => backups::describe(&client, wanted),

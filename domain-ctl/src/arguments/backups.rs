@@ -93,9 +93,9 @@ pub enum BackUp {
         /// All volumes with these labels: KEY=VALUE, KEY!=VALUE, KEY, !KEY or 'KEY in (A,B)'
         #[arg(short = 'l', long, value_name = "LABELS", conflicts_with = "names")]
         selector: Vec<String>,
-        /// The repository to write to
+        /// The repository to write to; by default, the only one
         #[arg(long, value_name = "NAME")]
-        repository: String,
+        repository: Option<String>,
         /// Read at most at this rate, e.g. 50MiB/s; by default, the repository's limit. With none, the backup also does not yield to clients
         #[arg(long, value_name = "RATE", value_parser = rate)]
         limit: Option<u64>,

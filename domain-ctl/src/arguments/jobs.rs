@@ -23,9 +23,6 @@ pub struct JobManner {
     /// Return as soon as the job has started
     #[arg(long)]
     pub no_wait: bool,
-    /// Wait until it is done, which is the default
-    #[arg(short, long, hide = true, conflicts_with = "no_wait")]
-    wait: bool,
     /// How long to wait without progress, e.g. 60s or 5m
     #[arg(long, value_parser = duration, default_value = "5m")]
     pub timeout: Duration,

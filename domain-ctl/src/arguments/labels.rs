@@ -44,3 +44,15 @@ fn change(text: &str) -> Result<(String, Option<String>), &'static str> {
         (None, None) => Err("use KEY=VALUE to set a label, or KEY- to remove it"),
     }
 }
+
+/// A new object's label. A misspelled one is refused before the object is made.
+pub(super) fn label(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or("use KEY=VALUE")?;
+    let label = (key.to_owned(), value.to_owned());
+    let selector = text.parse::<isthmus_notation::Selector>();
+    let is_plain = !text.contains(['!', ' ', '(']) && !value.contains(['=', '/']);
+    match selector {
+        Ok(_) if is_plain => Ok(label),
+        _ => Err("use KEY=VALUE, with A-Z a-z 0-9 . _ - and at most one / in the key".to_owned()),
+    }
+}

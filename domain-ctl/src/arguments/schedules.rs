@@ -64,6 +64,62 @@ pub struct CreateSchedule {
     pub reason: String,
 }
 
+/// The settings of a schedule to change.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("change").required(true).multiple(true)))]
+#[command(
+    after_help = "Examples:\n  domain-ctl set schedule nightly --keep-daily 14\n  domain-ctl set schedule often --every 5m --selector app=shop\nNew keep rules also apply to its older snapshots or backups, and may delete them."
+)]
+pub struct SetSchedule {
+    /// The schedule's name
+    pub name: String,
+    /// Run at this interval, e.g. 30s, 15m, 6h or 1d, counted from midnight UTC
+    #[arg(long, value_name = "TIME", value_parser = lifetime_seconds, group = "change", conflicts_with = "cron")]
+    pub every: Option<u64>,
+    /// Run at these minutes, hours, days, months and weekdays, e.g. '30 2 * * mon-fri'
+    #[arg(long, value_name = "EXPRESSION", group = "change")]
+    pub cron: Option<String>,
+    /// The time zone for --cron and the --keep flags, e.g. Europe/Berlin
+    #[arg(long, alias = "timezone", value_name = "ZONE", group = "change")]
+    pub time_zone: Option<String>,
+    /// Cover these volumes instead; repeat it for a group
+    #[arg(
+        long = "volume",
+        value_name = "NAME",
+        value_delimiter = ',',
+        group = "change",
+        conflicts_with = "selector"
+    )]
+    pub volumes: Vec<String>,
+    /// Cover the volumes with these labels instead
+    #[arg(short = 'l', long, value_name = "LABELS", group = "change")]
+    pub selector: Vec<String>,
+    /// Keep the last N; 0 removes this rule
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(0..=1000), group = "change")]
+    pub keep: Option<u16>,
+    /// Keep the newest of each of the last N hours; 0 removes this rule
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(0..=1000), group = "change")]
+    pub keep_hourly: Option<u16>,
+    /// Keep the newest of each of the last N days; 0 removes this rule
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(0..=1000), group = "change")]
+    pub keep_daily: Option<u16>,
+    /// Keep the newest of each of the last N weeks; 0 removes this rule
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(0..=1000), group = "change")]
+    pub keep_weekly: Option<u16>,
+    /// Keep the newest of each of the last N months; 0 removes this rule
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(0..=1000), group = "change")]
+    pub keep_monthly: Option<u16>,
+    /// Limit the space of its snapshots, e.g. 50GiB; none for no limit
+    #[arg(long, value_name = "SIZE|none", value_parser = size_or_none, group = "change")]
+    pub max_space: Option<u64>,
+    /// Read each backup at most at this rate, e.g. 50MiB/s; none for full speed
+    #[arg(long, value_name = "RATE", value_parser = super::backups::rate, group = "change")]
+    pub limit: Option<u64>,
+    /// Reason to record in the audit trail
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    pub reason: String,
+}
+
 /// A schedule to suspend or resume.
 #[derive(Debug, Args)]
 pub struct NamedSchedule {
@@ -72,4 +128,12 @@ pub struct NamedSchedule {
     /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,
+}
+
+/// Zero for none.
+fn size_or_none(text: &str) -> Result<u64, String> {
+    match text {
+        "none" => Ok(0),
+        _ => isthmus_api::size::parse(text),
+    }
 }

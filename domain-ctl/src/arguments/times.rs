@@ -19,6 +19,11 @@ impl Time {
             let ms = seconds.saturating_mul(1000);
             return Ok(Time::Ago { ms });
         }
+        if matches!(text, "yesterday" | "today") {
+            return Err(
+                "that depends on the time zone: use a date like 2027-01-31 (that day in UTC), or 1d (ago)",
+            );
+        }
         let civil = text.trim_end_matches("UTC").trim_end();
         let in_utc = |time: DateTime| Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp());
         let rest_of_second_ms = if text.contains('.') { 0 } else { 999 };

@@ -31,8 +31,11 @@ pub struct CreateVolume {
     #[arg(long, value_enum)]
     pub durability: Option<Durability>,
     /// The cluster domain that keeps serving if only the link between the sites fails
-    #[arg(long, value_name = "DOMAIN")]
+    #[arg(long, alias = "preferred-site", value_name = "DOMAIN")]
     pub preferred_domain: Option<String>,
+    /// A label, by which schedules and protections select it; repeat it for several
+    #[arg(long = "label", value_name = "KEY=VALUE", value_delimiter = ',', value_parser = super::labels::label)]
+    pub labels: Vec<(String, String)>,
     /// Its I/O limits.
     #[command(flatten)]
     pub limits: Limits,
@@ -256,6 +259,9 @@ pub enum Set {
         #[command(flatten)]
         settings: Box<super::backups::RepositorySettings>,
     },
+    /// A schedule's times, volumes or keep rules; its other settings stay
+    #[command(display_order = 8)]
+    Schedule(Box<super::SetSchedule>),
     /// When lost nodes are rebuilt, and how far sites may be overcommitted
     #[command(display_order = 12)]
     Cluster(super::cluster::SetCluster),
@@ -280,7 +286,12 @@ pub enum Set {
         #[arg(long, value_enum, group = "change")]
         durability: Option<Durability>,
         /// The cluster domain that keeps serving if only the link between the sites fails; none clears it
-        #[arg(long, value_name = "DOMAIN|none", group = "change")]
+        #[arg(
+            long,
+            alias = "preferred-site",
+            value_name = "DOMAIN|none",
+            group = "change"
+        )]
         preferred_domain: Option<String>,
         /// Its I/O limits.
         #[command(flatten)]
@@ -313,7 +324,7 @@ pub enum Move {
         reason: String,
     },
     /// All primaries in a cluster domain, before planned downtime
-    #[command(name = "clusterdomain", visible_aliases = ["cd", "domain"])]
+    #[command(name = "clusterdomain", visible_aliases = ["cd", "domain", "site"])]
     #[command(
         after_help = "Example:\n  domain-ctl relocate clusterdomain site-a --reason 'new switches'"
     )]

@@ -50,12 +50,15 @@ const BACKUPS: Kind<Backup> = Kind {
         ("METADATA", |it, _| size::format(it.metadata_bytes)),
         ("SNAPSHOT", |it, _| it.snapshot.clone()),
         ("CLUSTER-ID", |it, _| it.cluster_id.clone()),
+        ("LOCAL-TIME", |it, _| {
+            local_time(it.time_ms).unwrap_or_default()
+        }),
     ],
     labels: None,
     missing: |id| Failure::Refused(ApiError::new(format!("backup {id} not found"))),
 };
 
-/// `backup volume NAME… --repository NAME`.
+/// `backup volume NAME…`.
 pub fn create(client: &Client, what: BackUp) -> Result<(), Failure> {
     let BackUp::Volume {
         names,
@@ -68,7 +71,7 @@ pub fn create(client: &Client, what: BackUp) -> Result<(), Failure> {
     } = what;
     warn_of_far_copies(client, &selector.join(","));
     let wanted = CreateBackup {
-        repository,
+        repository: super::repositories::named_or_only(client, repository)?,
         volumes: names,
         selector: (!selector.is_empty()).then(|| selector.join(",")),
         bytes_per_second_max: limit,
@@ -82,6 +85,13 @@ pub fn create(client: &Client, what: BackUp) -> Result<(), Failure> {
             job.backup.as_deref().unwrap_or_default()
         )
     })
+}
+
+/// In this machine's time zone, as `--as-of` takes it.
+fn local_time(ms: u64) -> Option<String> {
+    let time = jiff::Timestamp::from_millisecond(ms.try_into().ok()?).ok()?;
+    let local = time.to_zoned(jiff::tz::TimeZone::system());
+    Some(local.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
 }
 
 /// A selector that matches both far copies and other volumes takes only the others.

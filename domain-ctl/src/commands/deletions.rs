@@ -117,7 +117,7 @@ fn delete_one(client: &Client, name: &str, wanted: &DeleteVolume) -> Result<(), 
     }
     if !gone.held_snapshots.is_empty() {
         output::complain(&format!(
-            "note: it is not erased while these snapshots are held (`domain-ctl release snapshot`): {}",
+            "note: it is not erased while these snapshots are held: {}. The holds of protections and backups end by themselves; `domain-ctl describe snapshot` shows the holders",
             some_of(&gone.held_snapshots)
         ));
     }

@@ -1,5 +1,9 @@
 //! The tree of commands.
 
+mod guesses;
+mod tasks;
+mod waiting;
+
 use super::{export, holds, import, scrub};
 use crate::arguments::backups::{
     BackUp, Backups, Check, CreateRepository, DeleteBackup, NamedBackup, Prune, TakeOver,
@@ -9,7 +13,6 @@ use crate::arguments::protections::{
     Confirm, CreateProtection, DeleteProtection, Failover, Reverse, Synchronize, Verify,
 };
 use crate::arguments::{self, *};
-use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::path::PathBuf;
@@ -31,10 +34,15 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
+    /// All commands, with their help.
+    pub fn grammar() -> clap::Command {
+        tasks::with_grouped_help(waiting::with_both_flags(CommandLine::command()))
+    }
+
     /// Those of this process, which ends if they are wrong.
     pub fn read() -> CommandLine {
-        let matches = CommandLine::command().try_get_matches();
-        let matches = matches.unwrap_or_else(|error| with_tip(error).exit());
+        let matches = CommandLine::grammar().try_get_matches();
+        let matches = matches.unwrap_or_else(|error| guesses::with_tip(error).exit());
         let mut line = CommandLine::from_arg_matches(&matches).unwrap_or_else(|it| it.exit());
         if line.is_for_kubernetes() {
             line.arguments.kubernetes_context = line.arguments.context.take();
@@ -73,22 +81,6 @@ impl CommandLine {
     }
 }
 
-/// Points guesses such as `start scrub` and `check volume` to `scrub volume`.
-fn with_tip(mut error: clap::Error) -> clap::Error {
-    let has = |words: [&str; 2]| std::env::args_os().any(|it| words.iter().any(|word| it == *word));
-    let means_scrub =
-        has(["scrub", "scrubs"]) || (has(["check", "verify"]) && has(["volume", "volumes"]));
-    if error.kind() == ErrorKind::InvalidSubcommand && means_scrub {
-        let tip = "`domain-ctl scrub volume NAME` starts a scrub, and `domain-ctl describe volume NAME` shows it";
-        error.remove(ContextKind::SuggestedSubcommand);
-        error.insert(
-            ContextKind::Suggested,
-            ContextValue::StyledStrs(vec![tip.into()]),
-        );
-    }
-    error
-}
-
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -98,13 +90,13 @@ pub enum Command {
         #[command(subcommand)]
         what: Get,
     },
-    /// Let a cluster domain serve again, or start migrated applications
+    /// Let a site (cluster domain) serve again, or start migrated applications
     Activate {
         /// What to activate.
         #[command(subcommand)]
         what: Activate,
     },
-    /// Stop a cluster domain from serving, to fail over to the other site; or stop migrated applications
+    /// Stop a site from serving, to fail over to the other one; or stop migrated applications
     Deactivate {
         /// What to deactivate.
         #[command(subcommand)]
@@ -116,7 +108,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Create,
     },
-    /// Show the details of a volume, node, snapshot, schedule, backup, job, peer or protection
+    /// Show the details of a volume, node, snapshot, schedule, repository, backup, job, peer or protection
     Describe {
         /// What to describe.
         #[command(subcommand)]
@@ -286,7 +278,7 @@ pub enum Command {
         #[command(subcommand)]
         what: Mend,
     },
-    /// Change the settings of the cluster, a volume, a repository, a peer or a protection
+    /// Change the settings of the cluster, a volume, a schedule, a repository, a peer or a protection
     Set {
         /// What to change.
         #[command(subcommand)]
@@ -437,7 +429,7 @@ pub enum Get {
     )]
     ClusterDomainUpdate(Wanted),
     /// Cluster domains, one per line, including the witness
-    #[command(name = "clusterdomains", visible_aliases = ["cd", "domains"], aliases = ["clusterdomain", "domain"])]
+    #[command(name = "clusterdomains", visible_aliases = ["cd", "domains", "sites"], aliases = ["clusterdomain", "domain", "site"])]
     #[command(
         after_help = "Examples:\n  domain-ctl get clusterdomains\n  domain-ctl get clusterdomains --watch"
     )]
@@ -511,15 +503,18 @@ pub enum Get {
     /// Links between the sites: round trips, losses, and the action taken on a slow link
     #[command(alias = "link", after_help = "Example:\n  domain-ctl get links")]
     Links,
-    /// Mean latencies of the last six hours: writes, reads, journals and round trips
+    /// Mean latencies of up to a week: writes, reads, journals and round trips
     #[command(
         alias = "latency",
-        after_help = "Examples:\n  domain-ctl get latencies\n  domain-ctl get latencies --volume vm1 -o json"
+        after_help = "Examples:\n  domain-ctl get latencies\n  domain-ctl get latencies --volume vm1 --since 7d -o json"
     )]
     Latencies {
         /// Show this volume's latencies instead of those of nodes and links
         #[arg(long, value_name = "NAME")]
         volume: Option<String>,
+        /// From this time on, e.g. 7d (ago) or '2027-01-31 17:00' (UTC) [default: 6h]
+        #[arg(long, value_name = "TIME", value_parser = Time::parse)]
+        since: Option<Time>,
     },
     /// Who changed what, when and why
     #[command(
@@ -543,7 +538,7 @@ pub enum Get {
 pub enum Create {
     /// A thin volume with a replica at each site: empty, or a clone of a snapshot
     #[command(
-        after_help = "Examples:\n  domain-ctl create volume vm1 --size 10GiB\n  domain-ctl create volume db --size 512MiB --on-peer-loss suspend --replicas 2\n  domain-ctl create volume db-test --from-snapshot monday"
+        after_help = "Examples:\n  domain-ctl create volume vm1 --size 10GiB --label app=shop\n  domain-ctl create volume db --size 512MiB --on-peer-loss suspend --replicas 2\n  domain-ctl create volume db-test --from-snapshot monday"
     )]
     Volume(CreateVolume),
     /// A snapshot of one volume, or of several at one point in time
@@ -619,6 +614,15 @@ pub enum Describe {
         after_help = "Examples:\n  domain-ctl describe job 7\n  domain-ctl describe job 7 --wait"
     )]
     Job(NamedJob),
+    /// A repository: where it is, its checks, and the schedules that write to it
+    #[command(
+        aliases = ["repo", "repositories"],
+        after_help = "Example:\n  domain-ctl describe repository offsite"
+    )]
+    Repository {
+        /// The repository's name
+        name: String,
+    },
     /// A backup: its time, its source, and its volumes with their settings
     #[command(
         alias = "backups",

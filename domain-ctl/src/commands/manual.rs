@@ -3,18 +3,17 @@
 use super::CommandLine;
 use crate::failure::Failure;
 use crate::output;
-use clap::CommandFactory;
 use isthmus_manual::Shell;
 use std::path::Path;
 
 /// `completion SHELL`.
 pub fn completion(shell: Shell) {
-    output::say(&isthmus_manual::completion(CommandLine::command(), shell));
+    output::say(&isthmus_manual::completion(CommandLine::grammar(), shell));
 }
 
 /// `manual --all FOLDER`.
 pub fn all(folder: &Path) -> Result<(), Failure> {
-    isthmus_manual::write_all(CommandLine::command(), folder).map_err(|error| {
+    isthmus_manual::write_all(CommandLine::grammar(), folder).map_err(|error| {
         Failure::Plain(format!(
             "error: can't write manual pages into {}: {error}",
             folder.display()
@@ -24,7 +23,7 @@ pub fn all(folder: &Path) -> Result<(), Failure> {
 
 /// `manual [WORD...]`.
 pub fn page(words: &[String]) -> Result<(), Failure> {
-    let page = isthmus_manual::page(CommandLine::command(), words);
+    let page = isthmus_manual::page(CommandLine::grammar(), words);
     output::say(&page.map_err(Failure::Usage)?);
     Ok(())
 }

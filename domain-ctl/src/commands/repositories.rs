@@ -71,6 +71,72 @@ pub fn get(client: &Client, wanted: &Selection) -> Result<(), Failure> {
     })
 }
 
+/// `describe repository NAME`. It does not open the repository.
+pub fn describe(client: &Client, name: String) -> Result<(), Failure> {
+    let schedules = client.call(&endpoints::list_schedules())?.items.into_iter();
+    let writers = schedules.filter(|it| it.plan.repository.as_ref() == Some(&name));
+    let writers = Vec::from_iter(writers.map(|it| it.name));
+    let mut list = client.call(&endpoints::list_repositories())?;
+    REPOSITORIES.select(&mut list.items, &[name])?;
+    output::print(&list.items[0], |it| {
+        let time = |ms: Option<u64>| ms.map_or("never".to_owned(), timestamp::to_the_second);
+        let checks = match it.check_every_seconds {
+            0 => "only by hand".to_owned(),
+            seconds => format!(
+                "every {}, reading {}% of the data",
+                super::schedules::interval(seconds),
+                f64::from(it.check_read_per_mille) / 10.0
+            ),
+        };
+        let limit = it.bytes_per_second_max.map(|it| size::format(it) + "/s");
+        let lines = [
+            ("Name", Some(it.name.clone())),
+            ("URL", Some(it.url.clone())),
+            ("Endpoint", it.endpoint.clone()),
+            ("Region", it.region.clone()),
+            ("ID", Some(it.id.clone())),
+            ("Added", Some(time(Some(it.created_ms)))),
+            (
+                "Schedules",
+                (!writers.is_empty()).then(|| writers.join(", ")),
+            ),
+            ("Volumes", Some(format!("{} of this cluster", it.volumes))),
+            ("Last backup", Some(time(it.newest_backup_ms))),
+            ("Limit", limit),
+            ("Checks", Some(checks)),
+            ("Last check", Some(time(it.checked_ms))),
+            ("Damage", it.damage.clone()),
+        ];
+        let lines = lines.map(|(label, value)| {
+            let value = isthmus_api::text::visible(value.as_deref().unwrap_or("-"));
+            format!("{:<12} {value}\n", format!("{label}:"))
+        });
+        lines.concat()
+            + &format!(
+                "\nTo list its backups: domain-ctl get backups --repository {}\n",
+                it.name
+            )
+    })
+}
+
+/// The repository that was named, or else the cluster's only one.
+pub fn named_or_only(client: &Client, name: Option<String>) -> Result<String, Failure> {
+    if let Some(name) = name {
+        return Ok(name);
+    }
+    let all = client.call(&endpoints::list_repositories())?.items;
+    match Vec::from_iter(all.into_iter().map(|it| it.name)).as_slice() {
+        [only] => Ok(only.clone()),
+        [] => Err(Failure::Usage(
+            "this cluster has no repository: add one with domain-ctl create repository".to_owned(),
+        )),
+        names => Err(Failure::Usage(format!(
+            "this cluster has several repositories: give --repository with one of {}",
+            super::some_of(names)
+        ))),
+    }
+}
+
 /// `create repository NAME …`.
 pub fn create(client: &Client, wanted: backups::CreateRepository) -> Result<(), Failure> {
     let (name, (access, reason)) = (wanted.name, access(wanted.settings)?);

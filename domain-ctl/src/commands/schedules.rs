@@ -121,8 +121,54 @@ pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), 
         let body = CreateSchedule { name, plan, reason };
         (endpoints::create_schedule(&body), "created")
     };
-    let shown = client.call(&request)?;
-    output::print(&shown, |ObservedSchedule { schedule, .. }| {
+    print_saved(&client.call(&request)?, verb)
+}
+
+/// `set schedule NAME …`.
+pub fn change(client: &Client, wanted: arguments::SetSchedule) -> Result<(), Failure> {
+    let ObservedSchedule { schedule, observed } =
+        client.call(&endpoints::get_schedule(&wanted.name))?;
+    if !observed.confirmed {
+        let error = ApiError::new(format!("schedule {} was not changed", wanted.name))
+            .because("its present settings can't be confirmed");
+        return Err(Failure::Refused(
+            error.next("try again once kvdb has its majority"),
+        ));
+    }
+    let mut plan = schedule.plan;
+    if wanted.every.is_some() || wanted.cron.is_some() {
+        (plan.every_seconds, plan.cron) = (wanted.every, wanted.cron);
+    }
+    if !wanted.volumes.is_empty() || !wanted.selector.is_empty() {
+        plan.volumes = wanted.volumes;
+        plan.selector = (!wanted.selector.is_empty()).then(|| wanted.selector.join(","));
+    }
+    plan.time_zone = wanted.time_zone.unwrap_or(plan.time_zone);
+    plan.keep = Keep {
+        last: wanted.keep.unwrap_or(plan.keep.last),
+        hourly: wanted.keep_hourly.unwrap_or(plan.keep.hourly),
+        daily: wanted.keep_daily.unwrap_or(plan.keep.daily),
+        weekly: wanted.keep_weekly.unwrap_or(plan.keep.weekly),
+        monthly: wanted.keep_monthly.unwrap_or(plan.keep.monthly),
+    };
+    if plan.keep == Keep::default() {
+        return Err(Failure::Usage(
+            "that would remove the schedule's last keep rule: add another, such as --keep 24"
+                .to_owned(),
+        ));
+    }
+    plan.space_bytes_max = wanted
+        .max_space
+        .or(plan.space_bytes_max)
+        .filter(|it| *it > 0);
+    plan.bytes_per_second_max = wanted.limit.or(plan.bytes_per_second_max);
+    let reason = wanted.reason;
+    let request = endpoints::replace_schedule(&wanted.name, &ReplaceSchedule { plan, reason });
+    print_saved(&client.call(&request)?, "changed")
+}
+
+fn print_saved(shown: &ObservedSchedule, verb: &str) -> Result<(), Failure> {
+    output::print(shown, |ObservedSchedule { schedule, .. }| {
         format!(
             "Schedule {} {verb} successfully\nNext run: {}; keeps {}\n",
             schedule.name,
@@ -145,7 +191,7 @@ pub fn delete(client: &Client, wanted: &Deletion) -> Result<(), Failure> {
         let gone = client.call(&endpoints::delete_schedule(name, &why))?;
         output::print(&gone, |gone| {
             format!(
-                "Schedule {} deleted successfully; its snapshots stay\n",
+                "Schedule {} deleted successfully; the snapshots or backups that it made are kept\n",
                 gone.name
             )
         })

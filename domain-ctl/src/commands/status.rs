@@ -208,6 +208,10 @@ fn site_losses(status: &Status) -> String {
             "This cluster has one site: if {} fails, only the data at its peers remains\n",
             site.name
         ),
+        [site] => format!(
+            "This cluster has one site: if {} fails, only its backups remain\n",
+            site.name
+        ),
         _ => (status.site_loss.iter())
             .map(|site| site_loss(site, status.observed.at_ms))
             .collect(),

@@ -56,6 +56,11 @@ fn each_commands_help_has_examples_that_are_right() {
 #[test]
 fn domain_stands_for_clusterdomain_and_many_for_one_wherever_one_is_taken() {
     for line in [
+        "get sites",
+        "activate site x",
+        "deactivate site x",
+        "relocate site x",
+        "explain site x",
         "get domains",
         "get domain",
         "get domainsstatus",

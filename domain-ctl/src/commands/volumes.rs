@@ -103,6 +103,11 @@ pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Fa
             "--burst-seconds needs --max-iops or --max-bandwidth".to_owned(),
         ));
     }
+    let labels = wanted.labels.into_iter();
+    let labels = isthmus_api::LabelVolume {
+        labels: labels.map(|(key, value)| (key, Some(value))).collect(),
+        reason: wanted.reason.clone(),
+    };
     let on_peer_loss = wanted.on_peer_loss.map(OnPeerLoss::wire);
     let durability = wanted.durability.map(Durability::wire);
     let volume = match wanted.from_snapshot {
@@ -133,6 +138,14 @@ pub fn create(client: &Client, wanted: arguments::CreateVolume) -> Result<(), Fa
         }),
     };
     let made = client.call(&endpoints::create_volume(&volume))?;
+    if !labels.labels.is_empty()
+        && let Err(failure) = client.call(&endpoints::label_volume(&made.name, &labels))
+    {
+        return Err(Failure::Plain(format!(
+            "{failure}\nVolume {0} was created, but has no labels or limits yet. Set them with: domain-ctl label volume {0}, and domain-ctl set volume {0}",
+            made.name
+        )));
+    }
     if !limits.is_empty()
         && let Err(failure) = client.call(&endpoints::limit_volume(&made.name, &limits))
     {
@@ -185,6 +198,7 @@ pub fn set(client: &Client, what: Set) -> Result<(), Failure> {
         Set::Repository { name, settings } => {
             return super::repositories::change(client, &name, *settings);
         }
+        Set::Schedule(wanted) => return super::schedules::change(client, *wanted),
         Set::Cluster(wanted) => return super::settings::change(client, wanted),
         Set::Peer(wanted) => return super::peers::change(client, *wanted),
         Set::Protection(wanted) => return super::protections::change(client, *wanted),

@@ -6,4 +6,5 @@ mod far_copies;
 mod operating;
 mod output;
 mod stand_in;
+mod tasks;
 mod transcripts;

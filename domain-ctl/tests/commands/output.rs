@@ -451,12 +451,14 @@ fn wide_backups_have_more_columns_and_their_labels_last() {
     let api = stand_in(&[(request, 200, answers[request]["body"].clone())]);
     // No transcript: the ages of backups come from this machine's clock.
     let line = "get backups --volume db -o wide --show-labels";
-    let output = run(&api.address, &Vec::from_iter(line.split(' ')));
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_domain-ctl"));
+    command.args(["--api", &api.address]).args(line.split(' '));
+    let output = command.env("TZ", "CET-1").output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     let words = Vec::from_iter(text.split_whitespace()).join(" ");
     assert!(
-        words.contains(" ADDED READ METADATA SNAPSHOT CLUSTER-ID LABELS "),
+        words.contains(" ADDED READ METADATA SNAPSHOT CLUSTER-ID LOCAL-TIME LABELS "),
         "{text}"
     );
-    assert!(words.ends_with(" app=shop"), "{text}");
+    assert!(words.ends_with("T07:35:44+01:00 app=shop"), "{text}");
 }

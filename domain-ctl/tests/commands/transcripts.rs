@@ -243,7 +243,7 @@ fn commands(path: &str, found: &mut BTreeSet<(String, bool)>) {
     let below = help.split_once("\nCommands:\n").map(|(_, rest)| rest);
     let lines = below.unwrap_or_default().lines();
     let names: Vec<&str> = lines
-        .take_while(|line| !line.is_empty())
+        .take_while(|line| !line.ends_with(':'))
         .filter(|line| line.starts_with("  ") && !line.starts_with("   "))
         .filter_map(|line| line.split_whitespace().next())
         .filter(|name| *name != "help")

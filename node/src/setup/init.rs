@@ -68,12 +68,16 @@ pub fn init(wanted: &Init) -> anyhow::Result<()> {
     let (data_dir, id) = (machine.data_dir()?, bundle.config.cluster.id.to_string());
     files::create_folders(&data_dir)?;
     files::place(&data_dir.join(permission::FILE), id.as_bytes(), 0o644, None)?;
+    let has_one_site = bundle.config.domains.len() == 1;
     machine.install(bundle.config, bundle.parts)?;
     drop(lock);
     machine.start()?;
-    say(
-        "Next, create a token for each other site: domain-ctl create join-token --site SITE --role data|witness\n",
-    )
+    say(match has_one_site {
+        true => "The cluster needs no other node. To see it: domain-ctl status\n",
+        false => {
+            "Next, create a token for each other site: domain-ctl create join-token --site SITE --role data|witness\n"
+        }
+    })
 }
 
 fn configuration(wanted: &Init, machine: &Machine<'_>) -> anyhow::Result<Config> {

@@ -139,3 +139,27 @@ fn an_automatic_check_withdraws_a_backup_until_its_pack_returns() {
     assert_eq!((newest.id, newest.in_doubt), (id, false));
     cluster.done(&["delete", "repository", NAME]);
 }
+
+#[test]
+fn a_copy_beside_its_original_gets_none_of_its_labels_and_a_replacement_gets_all() {
+    let (cluster, store) = (
+        Cluster::start(&Options::with_volume(MIB as u64)),
+        Store::start(),
+    );
+    let run = |line: &str| cluster.done(&Vec::from_iter(line.split(' ')));
+    let labels = |name| cluster.volume(name).unwrap().labels.len();
+    store.add_to(&cluster);
+    run("create volume db --size 1MiB --label app=shop,tier=gold");
+    run("backup volume db --wait");
+    let checked = run("check repository offsite");
+    assert!(checked.contains("checked 1 backup in "), "{checked}");
+    run("restore volume beside --repository offsite --volume db");
+    run("delete volume db");
+    run("undelete volume db --as old");
+    run("restore volume db --repository offsite");
+    assert_eq!(["old", "beside", "db"].map(labels), [2, 0, 0]);
+
+    run("delete volume old db beside --now --yes");
+    run("restore volume db --repository offsite");
+    assert_eq!(labels("db"), 2);
+}

@@ -52,10 +52,10 @@ pub async fn check(
         );
     }
     let mut summary = format!(
-        "checked {} backups in {} packs, and read {} packs ({})",
-        report.backups,
-        report.packs,
-        report.read_packs,
+        "checked {} in {}, and read {} ({})",
+        counted(report.backups, "backup"),
+        counted(report.packs, "pack"),
+        counted(report.read_packs, "pack"),
         size::format(report.read_bytes)
     );
     add_count(
@@ -348,6 +348,10 @@ fn newest(
         id: id.clone(),
         at_ms,
     })
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 pub fn add_count(summary: &mut String, what: &str, count: u64) {
