@@ -6,6 +6,7 @@ use std::{fs, thread};
 use tests::binaries::{isthmusd, workspace};
 use tests::host::{self, Host, page};
 use tests::length::short_or_long;
+use tests::link::namespace::Namespace;
 use tests::{scratch, tool};
 
 const HEALTHY: &str = "domain-ctl get cds | grep InSync.*InSync";
@@ -14,51 +15,10 @@ const PROCESS: &str = "systemctl show --value -p MainPID isthmusd";
 #[test]
 fn the_pages_lead_from_nothing_to_a_volume_and_back() {
     let (folder, switch) = (scratch::folder(false), host::switch());
-    fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
-    let hosts = thread::scope(|scope| {
-        scope.spawn(|| build_packages(folder.path()));
-        // The last is a workstation, and later a node.
-        [
-            ("a1", "10.0.1.10"),
-            ("b1", "10.0.2.10"),
-            ("w1", "10.0.3.10"),
-            ("a2", "10.0.1.11"),
-        ]
-        .map(|(name, address)| Host::boot(name, address, &switch, folder.path()))
-    });
+    // The last is a workstation, and later a node.
+    let hosts = install(folder.path(), &switch, ("a2", "10.0.1.11"));
     let [a1, b1, w1, a2] = &hosts;
-    thread::scope(|scope| {
-        for (host, form) in hosts
-            .iter()
-            .zip(["package", "package", "package", "archive"])
-        {
-            scope.spawn(move || {
-                add_disk(
-                    host,
-                    if host.name == "a2" {
-                        "/srv/disk"
-                    } else {
-                        "/var/lib/isthmus"
-                    },
-                );
-                host.run(&format!(
-                    "ln ../isthmus* .; {}",
-                    page("start/install", form)
-                ));
-            });
-        }
-    });
-    a1.run(&page("start/install", "bundles"));
-    for host in [w1, b1, a1] {
-        host.run(&format!("cp ../a1/prod/{}.tar .", host.name));
-        host.run(&page("start/install", "node").replace("a1", host.name));
-    }
     check_the_installed_files(b1);
-    a1.until(&format!(
-        "{} | grep ^OK",
-        page("start/install", "status").trim()
-    ));
-    a1.run(&page("start/install", "volume"));
     a1.run("systemd-run --unit load sh -ec 'for n in $(seq 999999); do echo $n >> /srv/db/numbers; sync /srv/db/numbers; sleep 0.02; done'");
     a1.run(&page("start/install", "token"));
     a2.run("cp ../a1/oncall.token ../a1/prod/ca.pem .");
@@ -80,6 +40,83 @@ fn the_pages_lead_from_nothing_to_a_volume_and_back() {
         w1.run(&as_nobody(&page("start/install", "one machine")));
         w1.until(&as_nobody(HEALTHY));
     }
+}
+
+/// The witness is also the workstation, and a folder stands in for the bucket.
+#[test]
+fn the_pages_lead_on_to_snapshots_backups_and_a_far_copy() {
+    let (folder, switch) = (scratch::folder(false), host::switch());
+    let [a1, b1, desk, f1] = &install(folder.path(), &switch, ("f1", "10.0.4.10"));
+    for host in [a1, b1] {
+        host.run("mkdir -p -m 777 /shared/nas; mkdir /mnt/backups; mount --bind /shared/nas /mnt/backups");
+        host.run(&page("protect/backups", "share"));
+        a1.until(HEALTHY);
+    }
+    let block = |name| page("start/protect", name);
+    a1.run(&block("token"));
+    f1.run(&block("receiver"));
+    desk.run("cp ../a1/admin.token ../a1/prod/ca.pem ../f1/far.token ../f1/far-ca.pem .");
+    for name in ["login", "label", "snapshots"] {
+        desk.run(&block(name));
+    }
+    let store = "s3://backups/isthmus --endpoint https://s3.example.com";
+    let repository = block("repository").replace(store, "file:///mnt/backups/isthmus");
+    // Until the restarted nodes have found each other, it is refused.
+    desk.until(&repository.replace("--credentials s3.env", ""));
+    for name in ["backups", "receiver login", "far copy", "check"] {
+        desk.run(&block(name));
+    }
+    desk.until("domain-ctl status --check");
+    desk.run(
+        "domain-ctl get backups | grep -w db; domain-ctl --context far get volumes | grep '^db '",
+    );
+    desk.run("domain-ctl get schedules | grep -c 'app=shop (1)' | grep 2");
+
+    // A copy beside its original joins nothing.
+    desk.run("domain-ctl restore volume db-copy --repository offsite --volume db; domain-ctl sync protection shop --wait");
+    desk.run("domain-ctl --context far get volumes >there; ! grep db-copy there");
+}
+
+/// Follows the page on installing, up to a mounted volume. The fourth host gets only the programs.
+fn install(folder: &Path, switch: &Namespace, fourth: (&'static str, &str)) -> [Host; 4] {
+    fs::set_permissions(folder, fs::Permissions::from_mode(0o755)).unwrap();
+    let hosts = thread::scope(|scope| {
+        scope.spawn(|| build_packages(folder));
+        [
+            ("a1", "10.0.1.10"),
+            ("b1", "10.0.2.10"),
+            ("w1", "10.0.3.10"),
+            fourth,
+        ]
+        .map(|(name, address)| Host::boot(name, address, switch, folder))
+    });
+    let [a1, b1, w1, _] = &hosts;
+    thread::scope(|scope| {
+        for host in &hosts {
+            let (place, form) = match host.name {
+                "a2" => ("/srv/disk", "archive"),
+                _ => ("/var/lib/isthmus", "package"),
+            };
+            scope.spawn(move || {
+                add_disk(host, place);
+                host.run(&format!(
+                    "ln ../isthmus* .; {}",
+                    page("start/install", form)
+                ));
+            });
+        }
+    });
+    a1.run(&page("start/install", "bundles"));
+    for host in [w1, b1, a1] {
+        host.run(&format!("cp ../a1/prod/{}.tar .", host.name));
+        host.run(&page("start/install", "node").replace("a1", host.name));
+    }
+    a1.until(&format!(
+        "{} | grep ^OK",
+        page("start/install", "status").trim()
+    ));
+    a1.run(&page("start/install", "volume"));
+    hosts
 }
 
 pub fn build_packages(folder: &Path) {
