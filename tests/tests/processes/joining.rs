@@ -229,7 +229,7 @@ fn a_refused_join_changes_nothing_and_only_data_nodes_get_the_key() {
     );
     machines.run(
         "create='domain-ctl create join-token --site site-b --role data'
-         $create >good; $create --expires 1s >expired; $create gone >revoked; domain-ctl revoke gone; $create --from-network 10.0.0.0/8 >far
+         $create >good; $create brief --expires 1s >expired; $create gone >revoked; domain-ctl revoke gone; $create --from-network 10.0.0.0/8 >far
          head -c 100 good >short; domain-ctl create token admin --role admin >admin",
     );
     let with_good = join("b1", "good");
