@@ -12,7 +12,7 @@ import { age, bytes, clock, command, listed, span } from './words.js';
 /** @typedef {Api['Protection']} Protection */
 
 /** @type {Record<Api['ProtectionRole'], string>} */
-const ROLES = {
+export const ROLES = {
   source: 'sends to',
   receiver: 'receives from',
   relocating: 'is relocating to',
@@ -23,6 +23,20 @@ const ROLES = {
 
 /** @param {Protection} protection */
 export const levelOf = ({ problems }) => (problems.some((it) => it.critical) ? 'down' : problems.length > 0 ? 'warning' : 'ok');
+
+/**
+ * The volumes here that are copies of a peer's, by name. A former copy has left its protection.
+ * @param {Protection[]} [protections]
+ */
+export function receivedCopies(protections = []) {
+  /** @type {Map<string, 'current' | 'former'>} */
+  const found = new Map();
+  for (const { role, volumes, former_volumes: former = [] } of protections) {
+    if (!['source', 'relocating'].includes(role)) for (const name of volumes) found.set(name, 'current');
+    for (const name of former) found.set(name, 'former');
+  }
+  return found;
+}
 
 /** @param {Protection[]} protections */
 export function farCopies(protections) {

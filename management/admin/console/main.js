@@ -94,7 +94,7 @@ function footer(status) {
     status && h('span',
       `Updated at ${clock(status.observed.at_ms)} by `,
       answering() === served ? served : [h('a', { href: session.origin + location.hash }, answering()), `, in place of ${served}`],
-      spares.length > 0 ? `. If it fails, ${spares.join(' or ')} takes over.` : '. This browser reaches no other node.'));
+      spares.length > 0 ? `. If ${answering()} stops answering, this page switches to ${spares.join(' or ')}.` : '. This browser reaches no other node.'));
 }
 
 const answering = () => session.names.get(session.origin) ?? session.origin;

@@ -2,15 +2,13 @@
 // The peers and repositories beside the picture of the sites, with the age of their newest copies.
 
 import { h } from './dom.js';
-import { failOver, levelOf } from './far.js';
+import { failOver, levelOf, ROLES } from './far.js';
 import { need } from './state.js';
 import { state } from './table.js';
 import { age, counted, since } from './words.js';
 
 const CARDS_MAX = 4;
 const PROTECTIONS_MAX = 3;
-/** @type {Record<string, string>} */
-const ROLES = { source: 'served here', receiver: 'received here' };
 const LEVELS = ['down', 'warning', 'idle', 'ok'];
 
 /** @returns {Api['Repository'][]} */
@@ -39,7 +37,8 @@ function peer({ name, unreachable_since_ms: lostMs, has_answered: hasAnswered },
   const ways = [['source', 'rightwards'], ['receiver', 'leftwards']].filter(([role]) => shared.some((it) => it.role === role && it.problems.every((one) => !one.critical)));
   /** @param {Api['Protection']} it */
   const line = (it) => h('div.copy', { 'data-key': it.name },
-    h('p', state(levelOf(it), it.name), h('small', ` ${ROLES[it.role] ?? it.role.replace('-', ' ')}`)),
+    h('p', state(levelOf(it), it.name)),
+    h('small', `this cluster ${ROLES[it.role] ?? it.role} ${name}`),
     h('small', it.far_point ? `newest point ${age(it.far_point.at_ms)} old` : 'no point at the receiver yet'),
     h('div.buttons', failOver(it)));
   return {

@@ -3,7 +3,7 @@
 import { volumePage } from './actions.js';
 import { buttonFor, withCommands } from './advice.js';
 import { h } from './dom.js';
-import { failOver } from './far.js';
+import { failOver, receivedCopies } from './far.js';
 import { outside } from './outside.js';
 import { picture } from './picture.js';
 import { need } from './state.js';
@@ -33,11 +33,8 @@ function verdict(status) {
   const { level, findings } = status.verdict;
   const [first, ...others] = findings;
   const lost = status.protections?.find((it) => it.name === /domain-ctl failover protection (\w[\w.-]*\w|\w)/.exec(first?.next)?.[1]);
-  const isSafe = status.site_loss.length > 1 && status.site_loss.every((it) => it.zero_data_loss && it.kvdb_goes_on);
-  const well = status.volumes === 0 ? 'The cluster is ready. It has no volumes yet.'
-    : `${counted(status.volumes, 'volume')} in sync.${isSafe ? ' Either site can fail without losing a write.' : ''}`;
   return h('section.verdict', { class: level.toLowerCase() },
-    h('h1', { tabindex: -1 }, state(level.toLowerCase(), level), ' ', first?.text ?? well),
+    h('h1', { tabindex: -1 }, state(level.toLowerCase(), level), ' ', first?.text ?? well(status)),
     first?.since_ms && h('p.quiet.sentence', since(first.since_ms)),
     first?.next && h('div.next', h('p', h('b', 'Next: '), withCommands(first.next)), buttonFor(first.next), lost && failOver(lost)),
     others.length > 0 && h('ul.findings',
@@ -45,6 +42,19 @@ function verdict(status) {
         state(it.level.toLowerCase(), [h('span.unseen', `${it.level}: `), it.text]),
         h('span.quiet', it.since_ms && ` ${since(it.since_ms)}`, it.next && it.next !== first.next && ['; next: ', withCommands(it.next)]))),
       others.length > FINDINGS_MAX && h('li.quiet', `${others.length - FINDINGS_MAX} more: `, h('code', 'domain-ctl status'))));
+}
+
+/** A far copy lags behind its source, so it does not count as in sync. */
+function well(status) {
+  if (status.volumes === 0) return 'The cluster is ready. It has no volumes yet.';
+  const isSafe = status.site_loss.length > 1 && status.site_loss.every((it) => it.zero_data_loss && it.kvdb_goes_on);
+  const copies = [...receivedCopies(status.protections).values()];
+  const [own, former] = [status.volumes - copies.length, copies.filter((it) => it === 'former').length];
+  return [
+    own > 0 && `${counted(own, 'volume')} in sync.${isSafe ? ' Either site can fail without losing a write.' : ''}`,
+    copies.length > former && `${counted(copies.length - former, 'far copy')}, updated asynchronously.`,
+    former > 0 && `${counted(former, 'former far copy')}, no longer updated.`,
+  ].filter(Boolean).join(' ');
 }
 
 const isRunning = (update) => ['Pending', 'InProgress'].includes(update.status);

@@ -3,17 +3,20 @@
 import { createVolume, volumePage } from './actions.js';
 import { deleted } from './deleted.js';
 import { h } from './dom.js';
+import { receivedCopies } from './far.js';
 import { need } from './state.js';
 import { chips, detail, state, table } from './table.js';
 import { replication, service } from './volume.js';
 import { bytes, pairs } from './words.js';
 
 const BADNESS = { down: 0, warning: 1, ok: 2, idle: 2 };
+const COPIES = { current: 'far copy, updated asynchronously', former: 'former far copy, no longer updated' };
 
 export function volumes(status) {
   const sites = status.domains.filter((domain) => domain.role === 'data').map((domain) => domain.name);
   const primary = (volume) => volume.replicas.filter((it) => it.primary).map((it) => `${it.node} in ${it.domain}`)[0] ?? '–';
-  const origin = (volume) => (volume.origin ? `clone of ${volume.origin.volume}` : '');
+  const copies = receivedCopies(status.protections);
+  const origin = (volume) => COPIES[copies.get(volume.name)] ?? (volume.origin ? `clone of ${volume.origin.volume}` : '');
   return [
     h('h1', { tabindex: -1 }, 'Volumes'),
     table({
@@ -26,7 +29,7 @@ export function volumes(status) {
         {
           title: 'Name',
           text: (it) => `${it.name} ${origin(it)}`,
-          cell: (it) => [h('a', { href: volumePage(it.name) }, it.name), it.origin && detail(origin(it))],
+          cell: (it) => [h('a', { href: volumePage(it.name) }, it.name), detail(origin(it))],
         },
         {
           title: 'State',
