@@ -24,9 +24,9 @@ export function deleted() {
     descending: true,
     pageRows: 10,
     columns: [
-      { title: 'Name', text: (it) => it.name },
-      { title: 'Size', text: (it) => bytes(it.bytes), order: (it) => it.bytes, minor: true },
-      { title: 'Deleted', cell: (it) => clock(it.deleted_ms), order: (it) => it.deleted_ms, minor: true },
+      { title: 'Name', text: (it) => it.name, look: 'name' },
+      { title: 'Size', text: (it) => bytes(it.bytes), order: (it) => it.bytes, minor: true, look: 'whole' },
+      { title: 'Deleted', cell: (it) => clock(it.deleted_ms), order: (it) => it.deleted_ms, minor: true, look: 'whole' },
       { title: 'Kept until', cell: (it) => [clock(it.kept_until_ms), detail(keptFor(it))], order: (it) => it.kept_until_ms },
       { title: '', cell: undelete },
     ],

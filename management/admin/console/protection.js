@@ -51,8 +51,9 @@ export function protection(status) {
           text: (it) => `${it.name} ${copies(it).length === 0 ? 'unprotected' : ''}`,
           cell: (it) => [h('a', { href: volumePage(it.name) }, it.name), copies(it).length === 0 && detail(state('warning', 'replicas only'))],
           order: (it) => `${Number(copies(it).length > 0)} ${it.name}`,
+          look: 'name',
         },
-        { title: 'Replicas', text: (it) => replicas(it)[1], cell: (it) => state(...replicas(it)), minor: true },
+        { title: 'Replicas', text: (it) => replicas(it)[1], cell: (it) => state(...replicas(it)), minor: true, look: 'whole' },
         ...kinds.map(([title, of]) => ({
           title,
           text: (/** @type {Volume} */ it) => of(it).by ?? '',

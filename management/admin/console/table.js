@@ -17,6 +17,7 @@ const choices = new Map();
  * @property {(row: Row) => unknown} [cell]
  * @property {(row: Row) => number | string} [order]
  * @property {boolean} [minor] A phone leaves it out.
+ * @property {'whole' | 'name'} [look] `whole` never wraps. `name` may break anywhere, and takes the width that the others leave.
  */
 
 /**
@@ -67,7 +68,7 @@ export function table({ noun, title, rows, columns, key = (row) => row.name, fir
     h('div.card.scrolls', { 'data-key': 'rows' }, h('table', { 'aria-label': title ?? plural(noun) },
       h('thead', h('tr', columns.map(heading))),
       h('tbody', found.slice(page * pageRows, (page + 1) * pageRows).map((row) =>
-        h('tr', { 'data-key': key(row) }, columns.map((column) => h('td', { class: column.minor && 'minor' }, (column.cell ?? column.text)(row)))))),
+        h('tr', { 'data-key': key(row) }, columns.map((column) => cell(column, row))))),
     ), rows && found.length === 0 && h('p.quiet.none', rows.length === 0 ? none : 'Nothing matches this search.')),
     pages > 1 && h('nav.pages', { 'aria-label': 'Pages' }, turn('Previous', page - 1), `Page ${page + 1} of ${pages}`, turn('Next', page + 1)));
 }
@@ -79,6 +80,9 @@ export const state = (level, words) => h('span.state', { class: level }, words);
 export const detail = (...words) => h('small.detail', words);
 
 export const chips = (texts) => h('span.chips', texts.map((text) => h('small.chip', text)));
+
+const cell = (column, row) =>
+  h('td', { class: [column.minor && 'minor', column.look].filter(Boolean).join(' ') }, (column.cell ?? column.text)(row));
 
 function matching(rows, columns, search) {
   const words = search.toLowerCase().split(/\s+/).filter(Boolean);

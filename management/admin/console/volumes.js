@@ -28,23 +28,32 @@ export function volumes(status) {
       columns: [
         {
           title: 'Name',
-          text: (it) => `${it.name} ${origin(it)}`,
-          cell: (it) => [h('a', { href: volumePage(it.name) }, it.name), detail(origin(it))],
+          text: (it) => `${it.name} ${origin(it)} ${pairs(it.labels).join(' ')}`,
+          cell: (it) => [h('a', { href: volumePage(it.name) }, it.name), detail(origin(it)), h('div.minor', chips(pairs(it.labels)))],
+          look: 'name',
         },
         {
           title: 'State',
           text: (it) => service(it)[1],
-          cell: (it) => state(...service(it)),
+          cell: (it) => brief(service(it)),
           order: (it) => BADNESS[service(it)[0]] * 6 + BADNESS[replication(it)[0]] * 2 + (it.service === 'Idle'),
         },
-        { title: 'Replicas', text: (it) => replication(it)[1], cell: (it) => state(...replication(it)) },
-        { title: 'Primary', text: primary, minor: true },
-        { title: 'Size', text: (it) => bytes(it.bytes), order: (it) => it.bytes, minor: true },
-        { title: 'Used', text: (it) => (it.used_bytes === undefined ? '–' : bytes(it.used_bytes)), order: (it) => it.used_bytes ?? -1, minor: true },
+        { title: 'Replicas', text: (it) => replication(it)[1], cell: (it) => brief(replication(it)) },
+        { title: 'Primary', text: primary, minor: true, look: 'whole' },
+        { title: 'Size', text: (it) => bytes(it.bytes), order: (it) => it.bytes, minor: true, look: 'whole' },
+        {
+          title: 'Used',
+          text: (it) => (it.used_bytes === undefined ? '–' : bytes(it.used_bytes)),
+          order: (it) => it.used_bytes ?? -1,
+          minor: true,
+          look: 'whole',
+        },
         { title: 'Snapshots', cell: (it) => it.snapshots || '–', order: (it) => it.snapshots ?? 0, minor: true },
-        { title: 'Labels', text: (it) => pairs(it.labels).join(' '), cell: (it) => chips(pairs(it.labels)), minor: true },
       ],
     }),
     deleted(),
   ];
 }
+
+/** Only the longer words of a volume in trouble may wrap. */
+const brief = ([level, words]) => h('span', { class: ['ok', 'idle'].includes(level) && 'whole' }, state(level, words));
