@@ -18,22 +18,28 @@ import { refresh } from './state.js';
  *
  * @typedef {object} Change
  * @property {string} title
- * @property {string} [text]
- * @property {string} [warning]
- * @property {Field[]} [fields]
+ * @property {string | ((values: Values) => string)} [text]
+ * @property {string | ((values: Values) => string | undefined)} [warning]
+ * @property {Field[] | ((entered: Values) => Field[])} [fields] A function gets only the values that the user has changed.
  * @property {(values: Values) => Promise<object>} [plan] Resolves to `{heading, steps, refusal}`. Asked again after a choice or a failure.
  * @property {(values: Values, planned: any) => string} command
  * @property {(values: Values, planned: any) => Promise<unknown>} run
- * @property {string} button
- * @property {boolean} [danger]
+ * @property {string | ((values: Values) => string)} button
+ * @property {boolean | ((values: Values) => boolean)} [danger]
  * @property {(values: Values, planned: any) => boolean} [isConfirmed] Keeps the button off until it is true.
  */
 
 /** @param {Change} change */
 export function ask({ title, text, warning, fields = [], plan, command, run, button, danger, isConfirmed = () => true }) {
   const dialog = h('dialog', { 'aria-labelledby': 'dialog-title' });
-  const all = [...fields, { name: 'reason', label: 'Reason', hint: 'Optional. Goes into the audit trail.' }];
-  const values = Object.fromEntries(all.map((it) => [it.name, it.value ?? it.options?.[0][0] ?? (it.tick ? false : '')]));
+  const entered = {};
+  let all, values;
+  const current = (setting, given = values) => (typeof setting === 'function' ? setting(given) : setting);
+  const collect = () => {
+    all = [...current(fields, entered), { name: 'reason', label: 'Reason', hint: 'Optional. Goes into the audit trail.' }];
+    values = Object.fromEntries(all.map((it) => [it.name, entered[it.name] ?? it.value ?? it.options?.[0][0] ?? (it.tick ? false : '')]));
+  };
+  collect();
   let [planned, error, isRunning, isPlanning, plans] = [null, null, false, false, 0];
 
   async function replan() {
@@ -46,7 +52,8 @@ export function ask({ title, text, warning, fields = [], plan, command, run, but
   }
 
   function oninput({ target }) {
-    values[target.name] = target.type === 'checkbox' ? target.checked : target.value;
+    entered[target.name] = target.type === 'checkbox' ? target.checked : target.value;
+    collect();
     if (plan && target.type !== 'text') replan();
     draw();
   }
@@ -74,18 +81,19 @@ export function ask({ title, text, warning, fields = [], plan, command, run, but
 
   const draw = () => patch(dialog, h('div', h('form', { onsubmit, oninput },
     h('h2', { id: 'dialog-title' }, title),
-    text && h('p', text),
-    warning && h('p.notice.warning', warning),
+    text && h('p', current(text)),
+    current(warning) && h('p.notice.warning', { 'data-key': 'warning' }, current(warning)),
     plan && h('div.plan', { 'aria-live': 'polite' }, isPlanning ? h('p.quiet', 'Asking the cluster for the plan…') : [
       shownPlan(planned),
       planned.failure && h('div.buttons', h('button', { type: 'button', onclick: replan }, 'Try again')),
     ]),
-    h('div.fields', { class: all.length > 4 && 'many' }, all.filter((it) => it.isShown?.(values, planned) ?? true).map(field)),
+    h('div.fields', { class: all.length > 4 && 'many', 'data-key': 'fields' },
+      all.filter((it) => it.isShown?.(values, planned) ?? true).map((it) => field(it, values[it.name]))),
     h('div.same', h('span.quiet', 'The same on the command line'), h('code', command(values, planned))),
     h('div', { role: 'alert' }, error && problem(error)),
     h('div.buttons',
       h('button', { type: 'button', 'aria-disabled': isRunning && 'true', onclick: () => !isRunning && dialog.close() }, 'Cancel'),
-      h('button', { class: danger ? 'danger' : 'main', 'aria-disabled': !isReady() && 'true' }, isRunning ? 'Working…' : button)))));
+      h('button', { class: current(danger) ? 'danger' : 'main', 'aria-disabled': !isReady() && 'true' }, isRunning ? 'Working…' : current(button))))));
 
   // A change that was sent can't be taken back, so its outcome must be seen.
   dialog.oncancel = () => !isRunning;
@@ -115,11 +123,11 @@ function shownPlan({ heading, steps, refusal, failure }) {
   ];
 }
 
-function field({ name, label, hint, value, options, tick, required }) {
+function field({ name, label, hint, options, tick, required }, value) {
   const common = { name, required, 'aria-describedby': hint && `hint-${name}` };
   const control = options
     ? h('select', common, options.map(([option, words]) => h('option', { value: option, selected: option === value }, words)))
-    : h('input', { ...common, value, type: tick ? 'checkbox' : 'text', autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' });
+    : h('input', { ...common, ...(tick ? { type: 'checkbox', checked: value } : { type: 'text', value }), autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' });
   return h('div.field', { 'data-key': name },
     tick ? h('label.tick', control, label) : h('label', label, control),
     hint && h('small', { id: `hint-${name}` }, hint));

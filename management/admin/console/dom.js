@@ -59,6 +59,8 @@ function update(present, next) {
     if (present.getAttribute(name) !== value) present.setAttribute(name, value);
   }
   for (const name of HANDLERS) present[name] = next[name];
+  // After a click, a checkbox no longer follows its attribute.
+  if (present.type === 'checkbox') present.checked = next.checked;
   patch(present, next);
 }
 

@@ -1,7 +1,8 @@
 // The frame of the page, and which view it shows.
 //
 // Reading order: dom.js (elements), api.js (the nodes), state.js (what is known), then the views: overview.js with picture.js,
-// volumes.js, volume.js with timeline.js, protection.js, jobs.js, usage.js, nodes.js, links.js, events.js. dialog.js asks for a change.
+// volumes.js, volume.js with timeline.js, protection.js, jobs.js, usage.js, nodes.js, links.js, events.js. dialog.js asks for a change,
+// and outcome.js follows it.
 
 import { greetAll, logOut, remembersLogin, session } from './api.js';
 import { h, patch, speak } from './dom.js';
@@ -10,6 +11,7 @@ import { jobs } from './jobs.js';
 import { links } from './links.js';
 import { attempt, login } from './login.js';
 import { nodes } from './nodes.js';
+import { drawOutcome } from './outcome.js';
 import { overview } from './overview.js';
 import { protection } from './protection.js';
 import { failure, isPartlyOld, need, redraw, start, STATUS } from './state.js';
@@ -33,6 +35,7 @@ function draw() {
   const place = session.identity ? location.hash : 'login';
   patch(document.getElementById('page'), h('div', session.identity ? page() : [header(), h('main', { 'data-key': place }, login())]));
   if (!session.identity) document.querySelector('dialog')?.close();
+  else drawOutcome();
   if (!document.querySelector('h1')) return;
   if (drawnPlace !== undefined && drawnPlace !== place) {
     scrollTo(0, 0);

@@ -41,6 +41,7 @@ const FILES: &[(&str, &str)] = files![
     "machines.js",
     "main.js",
     "nodes.js",
+    "outcome.js",
     "outside.js",
     "overview.js",
     "picture.js",
