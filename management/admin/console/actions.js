@@ -8,6 +8,7 @@ import { bytes, command, counted, pairs, parseSize } from './words.js';
 const domainPath = (name, verb) => `/v1/clusterdomains/${encodeURIComponent(name)}/${verb}`;
 export const volumePath = (name) => `/v1/volumes/${encodeURIComponent(name)}`;
 export const volumePage = (name) => `#/volumes/${encodeURIComponent(name)}`;
+export const repositoryPage = (name) => `#/protection/${encodeURIComponent(name)}`;
 
 export function deactivate(name, look) {
   const send = (values, dry_run) =>

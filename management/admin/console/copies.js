@@ -15,6 +15,10 @@ import { age, clock, command, listed, now } from './words.js';
 
 /** Enough of a backup's ID to name it, as `get backups` shows it. */
 const ID_LENGTH = 8;
+export const FORCE = { name: 'force', tick: true, label: 'Disconnect its clients', hint: 'Their I/O fails. It is safer to stop them first.' };
+
+/** @param {Api['Volume']} volume */
+export const isUsed = (volume) => volume.service !== 'Idle' || volume.published.length > 0 || (volume.attachments ?? []).length > 0;
 
 /** @param {Api['Backup']} backup */
 export const shortId = (backup) => backup.id.slice(0, ID_LENGTH);
@@ -76,14 +80,12 @@ export function clone(volume, copy) {
 export function restore(shown, copy) {
   const [volume, { snapshot, backup }] = [shown.name, copy];
   const others = companions(volume, copy);
-  const isUsed = shown.service !== 'Idle' || shown.published.length > 0 || (shown.attachments ?? []).length > 0;
-  const force = { name: 'force', tick: true, label: 'Disconnect its clients', hint: 'Their I/O fails. It is safer to stop them first.' };
   return button('Restore', 'admin', 'plain', () => ask({
     title: `Restore ${volume} from ${described(copy)}`,
     text: `The volume goes back to ${when(copy)}. Its present content is kept as a new snapshot.`
       + (others.length > 0 ? ` This does not restore ${listed(others)} from the same point in time.` : ''),
     warning: warning(copy),
-    fields: [...(isUsed ? [force] : []), typed(volume).field],
+    fields: [...(isUsed(shown) ? [FORCE] : []), typed(volume).field],
     isConfirmed: typed(volume).isConfirmed,
     command: ({ force, reason }) => command(['restore', 'volume', volume], {
       ...(backup ? { repository: backup.repository, backup: shortId(backup), 'in-place': true } : { snapshot: snapshot.name }), force, reason,
@@ -116,7 +118,7 @@ export function deleteSnapshot(volume, copy) {
  * @param {Api['Backup']} backup
  * @param {Omit<Api['RestoreBackup'], 'backup'>} wanted
  */
-const restoreBackup = ({ repository, id }, wanted) =>
+export const restoreBackup = ({ repository, id }, wanted) =>
   change('POST', `/v1/repositories/${encodeURIComponent(repository)}/restore`, { backup: { id }, ...wanted });
 
 /** @type {(volume: string, copy: Copy) => string[]} */

@@ -10,10 +10,14 @@ import { bytes, clock, command, listed } from './words.js';
 
 const DELETED = '/v1/deletedvolumes';
 
-/** Nothing is shown while there are none. */
-export function deleted() {
+/**
+ * Nothing is shown while there are none.
+ * @param {string} [name] Only those of this name.
+ */
+export function deleted(name) {
   /** @type {Api['DeletedVolume'][]} */
-  const rows = need(DELETED, 10000)?.items ?? [];
+  const all = need(DELETED, 10000)?.items ?? [];
+  const rows = all.filter((it) => name === undefined || it.name === name);
   return rows.length > 0 && table({
     noun: 'deleted volume',
     title: 'Deleted volumes',

@@ -45,7 +45,7 @@ export function jobs() {
 }
 
 /** @param {Api['Job']} job */
-function standing(job) {
+export function standing(job) {
   const words = [job.summary, job.reason, job.next].filter(Boolean).join('; ');
   return [
     state(LEVELS[job.state] ?? 'warning', job.state.toLowerCase()),

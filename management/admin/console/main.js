@@ -1,10 +1,11 @@
 // The frame of the page, and which view it shows.
 //
 // Reading order: dom.js (elements), api.js (the nodes), state.js (what is known), then the views: overview.js with picture.js,
-// volumes.js, volume.js with timeline.js, protection.js, jobs.js, usage.js, nodes.js, links.js, events.js. dialog.js asks for a change,
-// and outcome.js follows it.
+// volumes.js, volume.js with timeline.js, protection.js, backups.js, jobs.js, usage.js, nodes.js, links.js, events.js.
+// dialog.js asks for a change, and outcome.js follows it.
 
 import { greetAll, logOut, remembersLogin, session } from './api.js';
+import { repository } from './backups.js';
 import { h, patch, speak } from './dom.js';
 import { events } from './events.js';
 import { jobs } from './jobs.js';
@@ -22,6 +23,8 @@ import { volumes } from './volumes.js';
 import { clock, now } from './words.js';
 
 const VIEWS = new Map(Object.entries({ '': overview, volumes, protection, jobs, usage, nodes, links, events }));
+/** The views of one item of a section. */
+const ITEM_VIEWS = new Map(Object.entries({ volumes: volume, protection: repository }));
 /** Longer than a slow cluster takes between two answers. */
 const FRESH_MS = 45000;
 const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
@@ -53,7 +56,7 @@ function page() {
   document.title = [level, session.identity.cluster, 'Isthmus'].filter(Boolean).join(' · ');
   const verdict = `${level}. ${status?.verdict.findings[0]?.text ?? ''}`;
   if (level && verdict !== spokenVerdict) speak((spokenVerdict = verdict));
-  const view = section === 'volumes' && name ? volume : VIEWS.get(section) ?? overview;
+  const view = (name && ITEM_VIEWS.get(section)) || (VIEWS.get(section) ?? overview);
   const content = status ? view(status, decoded(name)) : h('p.quiet', 'Loading…');
   // A node has no name before its cluster has formed.
   if (!session.identity.node && status?.domains.length > 0 && !hasGreetedAgain) {

@@ -1,8 +1,10 @@
 // @ts-check
 // The peers and repositories beside the picture of the sites, with the age of their newest copies.
 
+import { repositoryPage } from './actions.js';
 import { h } from './dom.js';
 import { failOver, levelOf, ROLES } from './far.js';
+import { coverage } from './inventory.js';
 import { need } from './state.js';
 import { state } from './table.js';
 import { age, counted, since } from './words.js';
@@ -14,11 +16,14 @@ const LEVELS = ['down', 'warning', 'idle', 'ok'];
 /** @returns {Api['Repository'][]} */
 export const repositories = () => need('/v1/repositories', 10000)?.items ?? [];
 
-/** @param {Api['Status']} status */
-export function outside(status) {
+/**
+ * @param {Api['Status']} status
+ * @param {Api['Volume'][] | undefined} volumes
+ */
+export function outside(status, volumes) {
   /** @type {Api['Peer'][]} */
   const peers = need('/v1/peers', 5000)?.items ?? [];
-  const places = [...peers.map((it) => peer(it, status)), ...repositories().map((it) => repository(it, status))];
+  const places = [...peers.map((it) => peer(it, status)), ...repositories().map((it) => repository(it, status, volumes))];
   places.sort((one, other) => LEVELS.indexOf(one.level) - LEVELS.indexOf(other.level));
   return places.length > 0 && h('section.outside', { 'aria-label': 'Peers and repositories' },
     places.slice(0, CARDS_MAX).map(({ kind, name, level, wires, lines }) => h('div', { 'data-key': `${kind} ${name}` },
@@ -57,8 +62,10 @@ function peer({ name, unreachable_since_ms: lostMs, has_answered: hasAnswered },
 /**
  * @param {Api['Repository']} repository
  * @param {Api['Status']} status
+ * @param {Api['Volume'][] | undefined} volumes
  */
-function repository({ name, newest_backup_ms: newestMs, damage, volumes }, status) {
+function repository(repository, status, volumes) {
+  const [{ name, damage }, { existing, others, newestMs }] = [repository, coverage(repository, volumes)];
   return {
     kind: 'repository',
     name,
@@ -68,8 +75,8 @@ function repository({ name, newest_backup_ms: newestMs, damage, volumes }, statu
     lines: [
       damage && h('p', state('down', 'damaged')),
       h('div.copy',
-        h('p', newestMs ? `newest backup ${age(newestMs)} old` : 'no backup yet'),
-        newestMs && h('a', { href: '#/protection' }, h('small', `${volumes} of ${counted(status.volumes, 'volume')}`))),
+        h('p', newestMs ? `newest backup ${age(newestMs)} old` : others ? 'no backup by this cluster' : 'no backup yet'),
+        h('a', { href: repositoryPage(name) }, h('small', `${existing} of ${counted(status.volumes, 'volume')}`, others && `, ${others}`))),
     ],
   };
 }

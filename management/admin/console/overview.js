@@ -24,7 +24,7 @@ export function overview(status) {
   return [
     verdict(status),
     update && (isRunning(update) || now() - update.created_ms < recentMs) && domainUpdate(update, status),
-    status.domains.length > 0 && h('div.map', { 'data-key': 'map' }, picture(status, links, volumes), outside(status)),
+    status.domains.length > 0 && h('div.map', { 'data-key': 'map' }, picture(status, links, volumes), outside(status, volumes)),
     unprotected(volumes ?? []),
   ];
 }

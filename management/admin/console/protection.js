@@ -1,9 +1,10 @@
 // @ts-check
 // Which copies protect each volume, and how old they are. Volumes without any come first.
 
-import { volumePage } from './actions.js';
+import { repositoryPage, volumePage } from './actions.js';
 import { h } from './dom.js';
 import { farCopies, levelOf } from './far.js';
+import { coverage } from './inventory.js';
 import { repositories } from './outside.js';
 import { allSchedules, schedules } from './schedules.js';
 import { need } from './state.js';
@@ -64,7 +65,7 @@ export function protection(status) {
     }),
     farCopies(status.protections ?? []),
     schedules(),
-    repositoryTable(),
+    repositoryTable(volumes),
   ];
 }
 
@@ -101,17 +102,18 @@ function cell({ ms, by, level = 'ok' }) {
   return [level === 'ok' ? words : state(level, words), detail(by)];
 }
 
-function repositoryTable() {
-  const rows = repositories();
+/** @param {Volume[] | undefined} volumes */
+function repositoryTable(volumes) {
+  const rows = repositories().map((it) => ({ ...it, ...coverage(it, volumes) }));
   return rows.length > 0 && table({
     noun: 'repository',
     title: 'Repositories',
     rows,
     none: '',
     columns: [
-      { title: 'Name', text: (it) => `${it.name} ${it.url}`, cell: (it) => [it.name, detail(it.url)] },
-      { title: 'Volumes', cell: (it) => it.volumes, order: (it) => it.volumes, minor: true },
-      { title: 'Newest', cell: (it) => (it.newest_backup_ms ? `${age(it.newest_backup_ms)} old` : 'none'), order: (it) => it.newest_backup_ms ?? 0 },
+      { title: 'Name', text: (it) => `${it.name} ${it.url}`, cell: (it) => [h('a', { href: repositoryPage(it.name) }, it.name), detail(it.url)] },
+      { title: 'Volumes', cell: (it) => [it.existing, detail(it.others)], order: (it) => it.existing, minor: true },
+      { title: 'Newest', cell: (it) => (it.newestMs ? `${age(it.newestMs)} old` : 'none'), order: (it) => it.newestMs ?? 0 },
       {
         title: 'Checked',
         cell: (it) => (it.damage ? [state('down', 'damaged'), detail(it.damage)] : it.checked_ms ? clock(it.checked_ms) : 'never'),

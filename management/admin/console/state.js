@@ -17,7 +17,8 @@ let needed = new Set();
 let draw = () => {};
 let isDue = false;
 // A browser opens six connections to a node. The status, the event stream and the sign of life need one each.
-const [usualTurn, costlyTurn] = [turns(2), turns(1)];
+const usualTurn = turns(2);
+export const costlyTurn = turns(1);
 
 /** The audit trail and what nodes have seen, as the stream brought them. */
 export const events = { changes: new Map(), seen: new Map(), brokenAt: null, isLoaded: false };

@@ -3,6 +3,8 @@
 import { deleteVolume, expandVolume, labelVolume, relocateVolume, volumePage, volumePath } from './actions.js';
 import { activity } from './activity.js';
 import { buttonFor, withCommands } from './advice.js';
+import { formerBackups } from './backups.js';
+import { deleted } from './deleted.js';
 import { problem } from './dialog.js';
 import { h } from './dom.js';
 import { bar, percent } from './progress.js';
@@ -50,7 +52,8 @@ export function volume(status, name) {
   const error = failure(volumePath(name));
   const back = h('a.back', { href: '#/volumes' }, 'Volumes');
   const heading = h('h1', { tabindex: -1 }, name);
-  if (!shown || error?.status === 404) return [back, h('div.heading', heading), error ? problem(error) : h('p.quiet', 'Loading…')];
+  if (error?.status === 404) return [back, h('div.heading', heading), problem(error), deleted(name), formerBackups(name)];
+  if (!shown) return [back, h('div.heading', heading), error ? problem(error) : h('p.quiet', 'Loading…')];
   return [
     back,
     h('div.heading', heading, h('p', state(...service(shown)), state(...replication(shown))),
