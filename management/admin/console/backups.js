@@ -13,6 +13,11 @@ import { detail, state, table } from './table.js';
 import { age, bytes, clock, counted, listed } from './words.js';
 
 const REPOSITORIES = '/v1/repositories';
+/**
+ * The search looks at every backup at each draw.
+ * @type {WeakMap<Api['Backup'], string>}
+ */
+const searchTexts = new WeakMap();
 
 /**
  * @param {Api['Status']} _
@@ -67,11 +72,13 @@ const allVolumes = () => need('/v1/volumes', 5000)?.items;
 function volumeTable(series, volumes) {
   const originalOf = originals(volumes ?? []);
   /** @param {import('./inventory.js').Series} it */
-  const fate = ({ newest, volume }) => {
-    const original = originalOf(newest, volume);
+  const fate = ({ origin: [backup, volume] }) => {
+    const original = originalOf(backup, volume);
     if (original) return original.name === volume.name ? '' : `now called ${original.name}`;
-    return isForeign(newest) ? `of cluster ${newest.cluster}` : 'deleted';
+    return isForeign(backup) ? `of cluster ${backup.cluster}` : 'deleted';
   };
+  /** @param {import('./inventory.js').Series} it */
+  const newestMs = (it) => timeOf(it.newest, it.volume.name);
   return table({
     noun: 'volume',
     title: 'Volumes',
@@ -83,13 +90,17 @@ function volumeTable(series, volumes) {
       {
         title: 'Volume',
         text: (it) => `${it.volume.name} ${fate(it)}`,
-        cell: (it) => [h('a', { href: volumePage(it.volume.name) }, it.volume.name), fate(it) && detail(state('idle', fate(it)))],
+        cell: (it) => [
+          h('a', { href: volumePage(it.volume.name) }, it.volume.name),
+          h('small.narrow', `newest backup ${age(newestMs(it))} old`),
+          fate(it) && detail(state('idle', fate(it))),
+        ],
         order: (it) => `${Number(fate(it) === '')} ${it.volume.name}`,
         look: 'name',
       },
       { title: 'Size', cell: (it) => bytes(it.volume.bytes), order: (it) => it.volume.bytes, minor: true, look: 'whole' },
       { title: 'Backups', cell: (it) => it.count.toLocaleString('en'), order: (it) => it.count, minor: true },
-      { title: 'Newest', cell: (it) => `${age(timeOf(it.newest, it.volume.name))} old`, order: (it) => timeOf(it.newest, it.volume.name), look: 'whole' },
+      { title: 'Newest', cell: (it) => `${age(newestMs(it))} old`, order: newestMs, minor: true, look: 'whole' },
       { title: '', cell: (it) => restoreFrom(it.newest, volumes ?? [], it.volume.name) },
     ],
   });
@@ -109,6 +120,13 @@ function backupTable(backups, volumes, only) {
   const fault = (it) => (it.damaged ? 'damaged' : it.left_out?.length ? `partial: lacks ${listed(it.left_out)}` : '');
   /** @param {Api['Backup']} it */
   const time = (it) => timeOf(it, only ?? '');
+  /** @param {Api['Backup']} it */
+  const text = (it) => {
+    if (!searchTexts.has(it)) searchTexts.set(it, [shortId(it), clock(time(it)), ...names(it), notes(it), fault(it)].join(' '));
+    return searchTexts.get(it) ?? '';
+  };
+  /** @param {Api['Backup']} it */
+  const content = (it) => (it.volumes.length === 1 ? names(it) : [counted(it.volumes.length, 'volume'), h('span.minor', detail(listed(names(it))))]);
   return table({
     noun: 'backup',
     title: 'Backups',
@@ -118,13 +136,13 @@ function backupTable(backups, volumes, only) {
     descending: true,
     pageRows: 20,
     columns: [
-      { title: 'Time', text: (it) => clock(time(it)), cell: (it) => [clock(time(it)), detail(`${age(time(it))} ago`)], order: time, minor: true, look: 'whole' },
+      { title: 'Time', cell: (it) => [clock(time(it)), detail(`${age(time(it))} ago`)], order: time, minor: true, look: 'whole' },
       {
         title: 'Backup',
-        text: (it) => `${shortId(it)} ${names(it).join(' ')} ${notes(it)} ${fault(it)}`,
+        text,
         cell: (it) => [
           h('b', shortId(it)), ' ',
-          only ? ['in ', h('a', { href: repositoryPage(it.repository) }, it.repository)] : listed(names(it)) || 'no volumes',
+          only ? ['in ', h('a', { href: repositoryPage(it.repository) }, it.repository)] : content(it),
           h('small.narrow', `${clock(time(it))}, ${age(time(it))} ago`),
           detail(notes(it)),
           fault(it) && detail(state(it.damaged ? 'down' : 'warning', fault(it))),

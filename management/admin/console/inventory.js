@@ -14,6 +14,7 @@ import { counted, now } from './words.js';
  * @property {number} count
  * @property {Api['Backup']} newest
  * @property {Api['BackupVolume']} volume As it is in the newest backup.
+ * @property {[Api['Backup'], Api['BackupVolume']]} origin Tells which volume this is. Only our own backup can name a far copy, so that counts first.
  *
  * @typedef {object} Inventory
  * @property {Api['BackupList']} [list]
@@ -102,9 +103,9 @@ export function coverage(repository, volumes) {
   const { series, list, error } = inventory(repository);
   if (!series || !volumes) return { existing: repository.volumes, others: error ? "its other backups can't be listed" : '', newestMs: repository.newest_backup_ms };
   const originalOf = originals(volumes);
-  const existing = new Set(series.map((it) => originalOf(it.newest, it.volume)).filter(Boolean)).size;
-  const absent = series.filter((it) => !originalOf(it.newest, it.volume));
-  const foreign = absent.filter((it) => isForeign(it.newest)).length;
+  const existing = new Set(series.map((it) => originalOf(...it.origin)).filter(Boolean)).size;
+  const absent = series.filter((it) => !originalOf(...it.origin));
+  const foreign = absent.filter((it) => isForeign(it.origin[0])).length;
   const others = [absent.length > foreign && counted(absent.length - foreign, 'deleted volume'), foreign > 0 && `${counted(foreign, 'volume')} of other clusters`];
   return {
     existing,
@@ -120,7 +121,10 @@ function seriesOf({ items }) {
   for (const backup of items) {
     for (const volume of backup.volumes) {
       const key = `${volume.identity ?? `${backup.cluster_id}-${volume.number}`} ${volume.name}`;
-      found.set(key, { key, count: (found.get(key)?.count ?? 0) + 1, newest: backup, volume });
+      const older = found.get(key);
+      /** @type {Series['origin']} */
+      const origin = older && isForeign(backup) && !isForeign(older.origin[0]) ? older.origin : [backup, volume];
+      found.set(key, { key, count: (older?.count ?? 0) + 1, newest: backup, volume, origin });
     }
   }
   return [...found.values()];

@@ -19,6 +19,8 @@ let shown;
 export function showOutcome(outcome) {
   const dialog = /** @type {HTMLDialogElement} */ (h('dialog', { 'aria-labelledby': 'outcome-title' }));
   dialog.oncancel = () => !outcome.isSending?.();
+  // A link may lead to the page behind the dialog, and then the address does not change.
+  dialog.addEventListener('click', ({ target }) => target instanceof HTMLAnchorElement && dialog.close());
   dialog.onclose = () => {
     outcome.stop?.();
     dialog.remove();

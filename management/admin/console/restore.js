@@ -53,7 +53,7 @@ export function restoreFrom(backup, volumes, offered = backup.volumes[0].name) {
       return [
         backup.damaged && 'The last check found this backup damaged.',
         isForeign(backup) && `This backup was written by another cluster, ${backup.cluster}.`,
-        isNamesake && `It was not taken of the present ${saved.name}, but of a volume with the same name.`,
+        isNamesake && `It ${isForeign(backup) ? 'may be' : 'is'} of another volume with the same name, not of the present ${saved.name}.`,
       ].filter(Boolean).join(' ');
     },
     fields: (entered) => {
@@ -62,7 +62,7 @@ export function restoreFrom(backup, volumes, offered = backup.volumes[0].name) {
       const hint = labels.length > 0 ? `It gets the labels ${listed(labels)}, so schedules and protections may select it.` : undefined;
       return [
         ...backup.volumes.length > 1 ? [{ name: 'from', label: 'Volume', value: offered, options: backup.volumes.map((it) => [it.name, it.name]) }] : [],
-        ...present ? [{ name: 'how', label: 'Restore it', options: [['beside', 'As a new volume'], ['in-place', 'In place, over its present content']] }] : [],
+        ...present ? [{ name: 'how', label: 'Restore it', options: [['beside', 'As a new volume'], ['in-place', 'In place: overwrite it']] }] : [],
         ...overwritten
           ? [...isUsed(overwritten) ? [FORCE] : [], typed(saved.name).field]
           : [{ name: 'name', label: 'New volume', required: true, value: freeName(saved.name, volumes), hint }],
