@@ -2,6 +2,7 @@
 
 import { h, patch } from './dom.js';
 import { refresh } from './state.js';
+import { chips } from './table.js';
 
 /**
  * @typedef {Record<string, any>} Values The fields' values, and `reason`.
@@ -19,7 +20,8 @@ import { refresh } from './state.js';
  * @typedef {object} Change
  * @property {string} title
  * @property {string | ((values: Values) => string)} [text]
- * @property {string | ((values: Values) => string | undefined)} [warning]
+ * @property {string | ((values: Values) => string | undefined)} [warning] One that follows the fields stands below them, so that they do not move.
+ * @property {string[]} [names] All that it acts on, if there are several.
  * @property {Field[] | ((entered: Values) => Field[])} [fields] A function gets only the values that the user has changed.
  * @property {(values: Values) => Promise<object>} [plan] Resolves to `{heading, steps, refusal}`. Asked again after a choice or a failure.
  * @property {(values: Values, planned: any) => string} command
@@ -30,7 +32,7 @@ import { refresh } from './state.js';
  */
 
 /** @param {Change} change */
-export function ask({ title, text, warning, fields = [], plan, command, run, button, danger, isConfirmed = () => true }) {
+export function ask({ title, text, warning, names, fields = [], plan, command, run, button, danger, isConfirmed = () => true }) {
   const dialog = h('dialog', { 'aria-labelledby': 'dialog-title' });
   const entered = {};
   let all, values;
@@ -82,13 +84,15 @@ export function ask({ title, text, warning, fields = [], plan, command, run, but
   const draw = () => patch(dialog, h('div', h('form', { onsubmit, oninput },
     h('h2', { id: 'dialog-title' }, title),
     text && h('p', current(text)),
-    current(warning) && h('p.notice.warning', { 'data-key': 'warning' }, current(warning)),
+    names && h('div.names', chips(names)),
+    typeof warning === 'string' && h('p.notice.warning', warning),
     plan && h('div.plan', { 'aria-live': 'polite' }, isPlanning ? h('p.quiet', 'Asking the cluster for the plan…') : [
       shownPlan(planned),
       planned.failure && h('div.buttons', h('button', { type: 'button', onclick: replan }, 'Try again')),
     ]),
-    h('div.fields', { class: all.length > 4 && 'many', 'data-key': 'fields' },
+    h('div.fields', { class: all.length > 4 && 'many' },
       all.filter((it) => it.isShown?.(values, planned) ?? true).map((it) => field(it, values[it.name]))),
+    typeof warning === 'function' && h('div', { role: 'status' }, warning(values) && h('p.notice.warning', warning(values))),
     h('div.same', h('span.quiet', 'The same on the command line'), h('code', command(values, planned))),
     h('div', { role: 'alert' }, error && problem(error)),
     h('div.buttons',

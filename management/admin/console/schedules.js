@@ -7,15 +7,14 @@ import { change } from './api.js';
 import { ask, problem } from './dialog.js';
 import { h } from './dom.js';
 import { repositories } from './outside.js';
+import { copiesOf, editSchedule, schedulePath } from './plans.js';
 import { failure, need } from './state.js';
 import { detail, state, table } from './table.js';
-import { clock, command, counted, listed } from './words.js';
+import { clock, command, counted, interval, listed, parseInterval } from './words.js';
 
 /** @typedef {Api['Schedule']} Schedule */
 
 const SCHEDULES = '/v1/schedules';
-/** @type {Record<string, number>} */
-const UNIT_SECONDS = { d: 86400, h: 3600, m: 60, s: 1 };
 /** @type {Record<Api['RunState'], string>} */
 const LEVELS = { Running: 'ok', Succeeded: 'ok', Failed: 'down', Missed: 'warning' };
 
@@ -41,16 +40,14 @@ export function schedules() {
       { title: 'Keeps', text: ({ plan }) => keeps(plan.keep), minor: true },
       { title: 'Last run', cell: lastRun, order: (it) => it.runs.at(-1)?.due.at_ms ?? 0 },
       { title: 'Next', cell: (it) => (it.next ? clock(it.next.at_ms) : '–'), order: (it) => it.next?.at_ms ?? 0, minor: true },
-      { title: '', cell: suspendOrResume },
+      { title: '', cell: (it) => h('div.buttons', editSchedule(it), suspendOrResume(it), deleteSchedule(it)) },
     ],
   });
 }
 
 /** @param {Api['SchedulePlan']} plan */
 function pace({ every_seconds: seconds, cron, time_zone: zone }) {
-  if (!seconds) return `at ${cron} (${zone || 'UTC'})`;
-  const [unit, length] = Object.entries(UNIT_SECONDS).find(([, it]) => seconds % it === 0) ?? ['s', 1];
-  return `every ${seconds / length}${unit}`;
+  return seconds ? `every ${interval(seconds)}` : `at ${cron} (${zone || 'UTC'})`;
 }
 
 /** @param {Api['Keep']} [keep] */
@@ -72,8 +69,20 @@ function suspendOrResume({ name, suspended }) {
     title: `${label} ${name}`,
     text: suspended ? 'The schedule runs again, and applies its keep rules.' : 'The schedule takes and deletes nothing until you resume it.',
     command: ({ reason }) => command([verb, 'schedule', name], { reason }),
-    run: ({ reason }) => change('POST', `${SCHEDULES}/${encodeURIComponent(name)}/${verb}`, { reason }),
+    run: ({ reason }) => change('POST', `${schedulePath(name)}/${verb}`, { reason }),
     button: label,
+  }));
+}
+
+/** @param {Schedule} schedule */
+function deleteSchedule({ name, plan }) {
+  return button('Delete', 'operator', 'plain', () => ask({
+    title: `Delete schedule ${name}`,
+    text: `It takes no more ${copiesOf(plan)}. Those that it has taken stay until you delete them.`,
+    command: ({ reason }) => command(['delete', 'schedule', name], { reason }),
+    run: ({ reason }) => change('DELETE', `${schedulePath(name)}?${new URLSearchParams({ reason })}`),
+    button: 'Delete',
+    danger: true,
   }));
 }
 
@@ -103,7 +112,7 @@ export function createSchedule(volume = '') {
       const plan = {
         ...subjects(volumes),
         ...(repository && { action: 'backup', repository }),
-        every_seconds: parseInt(every) * UNIT_SECONDS[every.at(-1)],
+        every_seconds: parseInterval(every),
         keep: { last: Number(keep) },
       };
       await change('POST', SCHEDULES, { name: name.trim(), plan, reason });

@@ -1,6 +1,7 @@
 // Numbers and times as people read and write them. Sizes follow management/api/src/size.rs.
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+const UNIT_SECONDS = { d: 86400, h: 3600, m: 60, s: 1 };
 let clockOffset = 0;
 
 /** Ages are counted by the cluster's clock, since this machine's may be wrong. */
@@ -37,6 +38,18 @@ export function span(seconds) {
   if (seconds < 90) return `${Math.max(0, Math.round(seconds))} s`;
   if (seconds < 90 * 60) return `${Math.round(seconds / 60)} min`;
   return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} days`;
+}
+
+/** `90s`, `15m` or `7d`: exact, in the largest unit that fits. */
+export function interval(seconds) {
+  const [unit, length] = Object.entries(UNIT_SECONDS).find(([, it]) => seconds % it === 0);
+  return `${seconds / length}${unit}`;
+}
+
+/** The seconds of such a text; undefined for any other. */
+export function parseInterval(text) {
+  const [, count, unit] = /^(\d+) ?([dhms])$/.exec(text) ?? [];
+  return unit ? count * UNIT_SECONDS[unit] : undefined;
 }
 
 /** `2026-11-22 10:04:05` in this machine's time zone, without the day if that is today. */

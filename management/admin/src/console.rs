@@ -47,6 +47,7 @@ const FILES: &[(&str, &str)] = files![
     "outside.js",
     "overview.js",
     "picture.js",
+    "plans.js",
     "progress.js",
     "protection.js",
     "restore.js",
