@@ -2,6 +2,7 @@
 // The machines that hold data. Each of their disks is one node.
 
 import { h } from './dom.js';
+import { startMaintenance } from './maintenance.js';
 import { gauge } from './progress.js';
 import { chips, detail, state, table } from './table.js';
 import { bytes, clock, counted, pairs } from './words.js';
@@ -27,7 +28,15 @@ export function machines(nodes, status) {
     rows: nodes && [...all.values()],
     none: 'No machine holds data yet.',
     columns: [
-      { title: 'Machine', text: (it) => `${it.name} ${site(it)}`, cell: (it) => [h('b', it.name), detail(`${site(it)}, ${counted(it.disks.length, 'disk')}`)] },
+      {
+        title: 'Machine',
+        text: (it) => `${it.name} ${site(it)}`,
+        cell: (it) => [
+          h('b', it.name),
+          detail(`${site(it)}, ${counted(it.disks.length, 'disk')}`),
+          startMaintenance({ kind: 'machine', name: it.name, nodes: it.disks.map((node) => node.name) }, status),
+        ],
+      },
       {
         title: 'Disks',
         text: (it) => it.disks.flatMap((node) => [node.name, ...pairs(node.labels)]).join(' '),

@@ -42,6 +42,7 @@ const FILES: &[(&str, &str)] = files![
     "login.js",
     "machines.js",
     "main.js",
+    "maintenance.js",
     "nodes.js",
     "outcome.js",
     "outside.js",
