@@ -23,9 +23,11 @@ export const isUsed = (volume) => volume.service !== 'Idle' || volume.published.
 /** @param {Api['Backup']} backup */
 export const shortId = (backup) => backup.id.slice(0, ID_LENGTH);
 
+/** The time in UTC, for a snapshot's name. */
+export const stamp = () => new Date(now()).toISOString().replace(/[-:]|\..*/g, '').replace('T', '-');
+
 /** @param {string} volume */
 export function takeSnapshot(volume) {
-  const stamp = () => new Date(now()).toISOString().replace(/[-:]|\..*/g, '').replace('T', '-');
   return button('Take snapshot', 'operator', 'plain', () => ask({
     title: `Take a snapshot of ${volume}`,
     text: 'The volume stays in use. The snapshot is as consistent as a disk after a power cut.',

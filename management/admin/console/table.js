@@ -1,6 +1,7 @@
 // A table with search and sorting. It draws one page of rows at a time, so thousands cost no more than fifty.
 
 import { h } from './dom.js';
+import { selection } from './selection.js';
 import { redraw } from './state.js';
 import { counted, plural } from './words.js';
 
@@ -33,11 +34,12 @@ const choices = new Map();
  * @param {number} [table.pageRows]
  * @param {unknown} [table.actions]
  * @param {unknown} [table.above] Stands between the toolbar and the rows.
+ * @param {(rows: Row[]) => unknown} [table.onSelected] Gives each row a checkbox. Returns the buttons for the selected rows.
  * @param {string} table.none Shown if there are no rows.
  */
-export function table({ noun, title, rows, columns, key = (row) => row.name, first = 0, descending = false, pageRows = PAGE_ROWS, actions, above, none }) {
+export function table({ noun, title, rows, columns, key = (row) => row.name, first = 0, descending = false, pageRows = PAGE_ROWS, actions, above, onSelected, none }) {
   const id = `${location.hash} ${noun}`;
-  if (!choices.has(id)) choices.set(id, { search: '', column: first, descending, page: 0 });
+  if (!choices.has(id)) choices.set(id, { search: '', column: first, descending, page: 0, keys: new Set() });
   const choice = choices.get(id);
   const choose = (changes) => {
     Object.assign(choice, { page: 0 }, changes);
@@ -46,6 +48,8 @@ export function table({ noun, title, rows, columns, key = (row) => row.name, fir
   const found = sorted(matching(rows ?? [], columns, choice.search), columns[choice.column], choice.descending);
   const pages = Math.max(1, Math.ceil(found.length / pageRows));
   const page = Math.min(choice.page, pages - 1);
+  const shown = found.slice(page * pageRows, (page + 1) * pageRows);
+  const picks = onSelected && selection({ noun, keys: choice.keys, key, label: (row) => row.name, rows: rows ?? [], found, shown, actions: onSelected });
   const count = found.length === rows?.length ? counted(found.length, noun) : `${found.length} of ${counted(rows?.length ?? 0, noun)}`;
   const turn = (label, to) => h('button', { 'aria-disabled': !(to >= 0 && to < pages) && 'true', onclick: () => to >= 0 && to < pages && choose({ page: to }) }, label);
   const heading = (column, index) => {
@@ -66,11 +70,12 @@ export function table({ noun, title, rows, columns, key = (row) => row.name, fir
       h('div.buttons', actions)),
     above,
     h('div.card.scrolls', { 'data-key': 'rows' }, h('table', { 'aria-label': title ?? plural(noun) },
-      h('thead', h('tr', columns.map(heading))),
-      h('tbody', found.slice(page * pageRows, (page + 1) * pageRows).map((row) =>
-        h('tr', { 'data-key': key(row) }, columns.map((column) => cell(column, row))))),
+      h('thead', h('tr', picks?.heading, columns.map(heading))),
+      h('tbody', shown.map((row) =>
+        h('tr', { 'data-key': key(row) }, picks?.cell(row), columns.map((column) => cell(column, row))))),
     ), rows && found.length === 0 && h('p.quiet.none', rows.length === 0 ? none : 'Nothing matches this search.')),
-    pages > 1 && h('nav.pages', { 'aria-label': 'Pages' }, turn('Previous', page - 1), `Page ${page + 1} of ${pages}`, turn('Next', page + 1)));
+    pages > 1 && h('nav.pages', { 'aria-label': 'Pages' }, turn('Previous', page - 1), `Page ${page + 1} of ${pages}`, turn('Next', page + 1)),
+    picks?.bar);
 }
 
 /** A state in words. `level` is `ok`, `warning`, `down` or `idle`; each has a shape of its own, for those who can't tell the colours. */

@@ -4,6 +4,7 @@ import { createVolume, volumePage } from './actions.js';
 import { deleted } from './deleted.js';
 import { h } from './dom.js';
 import { receivedCopies } from './far.js';
+import { changeSeveral } from './several.js';
 import { need } from './state.js';
 import { chips, detail, state, table } from './table.js';
 import { replication, service } from './volume.js';
@@ -22,6 +23,9 @@ export function volumes(status) {
     table({
       noun: 'volume',
       rows: need('/v1/volumes')?.items,
+      // A new volume with the name of a selected one is not selected.
+      key: (it) => String(it.id),
+      onSelected: (selected) => changeSeveral(selected, sites),
       none: 'There are no volumes yet.',
       actions: createVolume(sites),
       first: 1,
