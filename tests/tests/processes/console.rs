@@ -1,11 +1,16 @@
-//! The web page in headless Chromium: a `failover` on two screens, the `volumes`, and `daily` work.
-//! Also the `stream` of events that it reads.
+//! The web page in headless Chromium: a `failover` on two screens, the `volumes`, `several` at once, `backups`, `schedules`,
+//! `maintenance`, and `daily` work. Also the `stream` of events that it reads.
 //!
 //! With `ISTHMUS_SCREENSHOTS=FOLDER`, each step leaves its picture there, in both colours.
 
+mod backups;
 mod browser;
 mod daily;
 mod failover;
+mod maintenance;
+mod schedules;
+mod several;
+mod steps;
 mod stream;
 mod volumes;
 

@@ -152,7 +152,7 @@ impl Browser {
     pub fn run_command(&self, cluster: &Cluster, more: &str) {
         let folder = binaries::domain_ctl().with_file_name("");
         let shown = self.text("dialog .same code");
-        let command = format!("{}{shown} {more}", folder.display());
+        let command = format!("PATH={}; {shown} {more}", folder.display());
         let api = format!("http://{}", cluster.addresses(Node::A1).api());
         let mut shell = tool::command(None, SOON, "sh");
         let said = shell
@@ -172,6 +172,24 @@ impl Browser {
             "value",
             &json!({"text": format!("{SELECT_ALL}{text}")}),
         );
+    }
+
+    /// Clicks the checkbox with this name or label.
+    #[track_caller]
+    pub fn tick(&self, input: &str) {
+        let path = format!("//input[@name='{input}' or @aria-label='{input}']");
+        self.act(&path, "click", &json!({}));
+    }
+
+    /// Chooses the option with this value.
+    #[track_caller]
+    pub fn select(&self, name: &str, value: &str) {
+        let path = format!("//select[@name='{name}']/option[@value='{value}']");
+        self.act(&path, "click", &json!({}));
+        // Unlike a user's click, the driver's sends no input event.
+        self.run(&format!(
+            "document.querySelector('select[name={name}]').dispatchEvent(new Event('input', {{bubbles: true}}))"
+        ));
     }
 
     pub fn press(&self, key: &str) {

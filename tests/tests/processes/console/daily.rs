@@ -1,6 +1,7 @@
 //! Daily work on the page of a cluster with a peer and a repository, up to the loss of that cluster.
 
 use super::browser::{Browser, ESCAPE, Screen};
+use super::steps::{page, submit, until_content};
 use crate::processes::backups::store::{self, Store};
 use crate::processes::far::steps::*;
 
@@ -42,32 +43,9 @@ fn copies_are_taken_cloned_restored_and_failed_over_to_on_the_page() {
     assert_eq!(content(&pair.far, Node::A1, DEMO), contents.point);
 }
 
-fn page(cluster: &Cluster, place: &str) -> String {
-    format!("http://{}/#/{place}", cluster.addresses(Node::A1).api())
-}
-
-/// Presses a dialog's button, after `domain-ctl` has understood the command that the dialog shows.
-#[track_caller]
-fn submit(cluster: &Cluster, browser: &Browser, label: &str) {
-    browser.run_command(cluster, "--help");
-    browser.click(label);
-    let is_closed =
-        tests::patience::within(SOON, || browser.text("dialog").is_empty().then_some(()));
-    assert!(is_closed.is_some(), "{}", browser.text("dialog"));
-}
-
 fn overwrite(cluster: &Cluster, seed: u8) -> blake3::Hash {
     write(cluster, Node::A1, DEMO, (0, BYTES), seed);
     content(cluster, Node::A1, DEMO)
-}
-
-/// Waits until a restore has ended and the volume has this content.
-#[track_caller]
-fn until_content(cluster: &Cluster, volume: &str, expected: blake3::Hash) {
-    wait_until("the restore ends", SOON, || {
-        cluster.volume(volume).filter(|it| it.restore.is_none())
-    });
-    assert_eq!(content(cluster, Node::A1, volume), expected, "{volume}");
 }
 
 fn take_copies(pair: &Pair, browser: &Browser) -> Contents {
@@ -91,6 +69,7 @@ fn take_copies(pair: &Pair, browser: &Browser) -> Contents {
     browser.click("overview");
     browser.sees(".outside", "newest point");
     browser.sees(".outside", "newest backup");
+    browser.sees(".outside", "this cluster sends to far");
     browser.inspect_both("outside");
     Contents {
         snapshot,
@@ -256,5 +235,30 @@ fn fail_over(far: &Cluster, browser: &Browser) {
     browser.run_command(far, "--dry-run");
     submit(far, browser, "Fail over");
     until(far, |it| it.role == Role::Source && it.serves);
-    browser.sees(".outside", "shop served here");
+    browser.sees(".outside", "this cluster sends to");
+}
+
+#[test]
+fn a_receiver_does_not_call_its_far_copies_in_sync() {
+    let options = Options::with_volume(MIB as u64)
+        .and_volume(BARE, MIB as u64, &[])
+        .with_configuration(super::SLOW_LINKS_ARE_FINE);
+    let pair = Pair::start(&options);
+    protect(&pair, &format!("--volume {DEMO} --volume {BARE}"));
+    sync(&pair.near, &pair.far);
+    run(
+        &pair.near,
+        &format!("set protection {NAME} --volume {DEMO}"),
+    );
+    sync(&pair.near, &pair.far);
+    let browser = Browser::start(Screen::Desk, &pair.far.folder().join("tls/ca.pem"));
+    browser.open(&page(&pair.far, ""));
+    browser.sees(
+        "h1",
+        "OK 1 far copy, updated asynchronously. 1 former far copy, no longer updated.",
+    );
+    browser.sees(".outside", "this cluster receives from");
+    browser.inspect_both("receiver");
+    browser.click("volumes");
+    browser.sees("tbody", &format!("{BARE}\nformer far copy"));
 }

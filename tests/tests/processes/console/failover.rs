@@ -41,7 +41,7 @@ fn fail_over_and_back(screen: Screen) {
     browser.sees("h1", "OK");
     browser.sees(".left .served", "demo");
     browser.sees(".mirror", "mirrored from site-a to site-b");
-    browser.sees("footer", "takes over");
+    browser.sees("footer", "stops answering, this page switches to");
     browser.inspect("well");
 
     match screen {

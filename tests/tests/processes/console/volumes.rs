@@ -9,7 +9,7 @@ use tests::cluster::{Cluster, Options};
 use tests::length::short_or_long;
 use tests::{Node, http};
 
-const MARKUP: &str = "<img src=x onerror=alert(1)> it's $(exit 1) &amp;";
+pub const MARKUP: &str = "<img src=x onerror=alert(1)> it's $(exit 1) &amp;";
 
 #[test]
 fn the_page_changes_volumes_as_the_command_line_does() {
