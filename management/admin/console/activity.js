@@ -3,6 +3,7 @@
 
 import { chart, latencies } from './chart.js';
 import { h } from './dom.js';
+import { redraw } from './state.js';
 import { bytes, latency } from './words.js';
 
 /**
@@ -17,14 +18,26 @@ const SAMPLE_MS = 10000;
 const MERGED_MS = 120000;
 /** A history up to this length has a step for each sample. */
 const SHORT_MS = 20 * 60000;
+const HOUR_MS = 3600000;
+/** A longer history has a step for each hour. */
+const LONG_MS = 6.5 * HOUR_MS;
+const WEEK_SECONDS = 7 * 86400;
+
+let showsWeek = false;
 
 /** @param {string} [volume] Without one, all nodes together. */
 export function activity(volume) {
-  const list = latencies(volume);
+  const list = latencies(volume, showsWeek ? WEEK_SECONDS : undefined);
   const timed = list?.items.filter((it) => ['write', 'read'].includes(it.kind) && it.points.length > 0) ?? [];
-  const quiet = list ? 'No client I/O yet. Each node keeps six hours, from its start on.' : 'Loading…';
+  const quiet = list ? `No client I/O in the last ${showsWeek ? 'week' : 'six hours'}.` : 'Loading…';
+  const toggle = () => {
+    showsWeek = !showsWeek;
+    redraw();
+  };
   return h('section.card', { 'data-key': 'activity' },
-    h('h2', 'I/O', !volume && h('small', ' of all volumes; latencies are those of the slowest node')),
+    h('div.heading',
+      h('h2', 'I/O', !volume && h('small', ' of all volumes; latencies are those of the slowest node')),
+      h('div.buttons', h('button', { onclick: toggle }, showsWeek ? 'Show six hours' : 'Show a week'))),
     list && timed.length > 0 ? h('div.charts', charts(timed, list.observed.at_ms)) : h('p.quiet', quiet));
 }
 
@@ -34,7 +47,8 @@ export function activity(volume) {
  */
 function charts(timed, observedMs) {
   const firstMs = Math.min(...timed.map((it) => it.points[0].at_ms));
-  const stepMs = observedMs - firstMs > SHORT_MS ? MERGED_MS : SAMPLE_MS;
+  const spanMs = observedMs - firstMs;
+  const stepMs = spanMs > LONG_MS ? HOUR_MS : spanMs > SHORT_MS ? MERGED_MS : SAMPLE_MS;
   /**
    * @param {string} name
    * @param {'write' | 'read'} kind

@@ -20,9 +20,13 @@ const GAP_MS = 5000;
 /**
  * The series of a volume, or else of the nodes and links.
  * @param {string} [volume]
+ * @param {number} [seconds] How far back; six hours by default.
  * @returns {Api['LatencyList'] | undefined}
  */
-export const latencies = (volume) => need(`/v1/latencies${volume ? `?${new URLSearchParams({ volume })}` : ''}`, 10000);
+export function latencies(volume, seconds) {
+  const query = String(new URLSearchParams({ ...volume && { volume }, ...seconds && { seconds: String(seconds) } }));
+  return need(`/v1/latencies${query && `?${query}`}`, 10000);
+}
 
 /**
  * Mean latencies for a table's cell. The pale line is the slowest ten seconds.

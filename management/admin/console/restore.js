@@ -59,7 +59,10 @@ export function restoreFrom(backup, volumes, offered = backup.volumes[0].name) {
     fields: (entered) => {
       const { saved, present, overwritten } = choice(entered);
       const labels = pairs(saved.labels);
-      const hint = labels.length > 0 ? `It gets the labels ${listed(labels)}, so schedules and protections may select it.` : undefined;
+      const isBeside = originals(volumes)(backup, saved) || volumes.some((it) => it.name === saved.name);
+      const fate = isBeside ? 'It gets no labels, so it joins none of the original\'s schedules and protections.'
+        : `It gets the labels ${listed(labels)}, so schedules and protections may select it.`;
+      const hint = labels.length > 0 ? fate : undefined;
       return [
         ...backup.volumes.length > 1 ? [{ name: 'from', label: 'Volume', value: offered, options: backup.volumes.map((it) => [it.name, it.name]) }] : [],
         ...present ? [{ name: 'how', label: 'Restore it', options: [['beside', 'As a new volume'], ['in-place', 'In place: overwrite it']] }] : [],

@@ -198,6 +198,21 @@ fn usage(browser: &Browser) {
     browser.sees(".chart:nth-child(2) figcaption", "iB/s");
     browser.sees(".chart:nth-child(3) figcaption", "up to");
     browser.inspect_both("usage");
+    // The same points once more, three days earlier.
+    browser.run(
+        "const original = window.fetch;
+        window.fetch = async (url, options) => {
+            const answer = await original(url, options);
+            if (!url.endsWith('/v1/latencies?seconds=604800')) return answer;
+            const list = await answer.json();
+            for (const it of list.items) it.points.unshift(...it.points.map((point) => ({...point, at_ms: point.at_ms - 3 * 86400000})));
+            return Response.json(list);
+        };",
+    );
+    browser.click("Show a week");
+    browser.sees(".chart .axis", "3 days ago");
+    browser.inspect_both("week");
+    browser.click("Show six hours");
     browser.click("nodes");
     browser.sees(".disks", "free");
     browser.inspect_both("machines");
