@@ -53,7 +53,12 @@ export async function logIn(token = sessionStorage.getItem(TOKEN) ?? '') {
 
 /** Finds out which nodes this browser reaches, and their names. */
 export function greetAll() {
-  for (const origin of origins) check(origin).catch(() => {});
+  origins.forEach(greet);
+}
+
+/** A node that is only slow must not stay unknown. */
+function greet(origin) {
+  check(origin).catch(({ name }) => name === 'TimeoutError' && session.identity && setTimeout(greet, ANSWER_MS, origin));
 }
 
 export function logOut(why = null) {
