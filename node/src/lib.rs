@@ -211,7 +211,10 @@ fn act(arguments: Arguments) -> anyhow::Result<ExitCode> {
             isthmus_disk::modes::make_new_files_private();
             run::run(config, &form_without, &pod)
         }
-        Command::HistoryStore(options) => history::store::run(&options),
+        Command::HistoryStore(options) => {
+            parts::end_at_a_panic();
+            history::store::run(&options)
+        }
         Command::Init(wanted) => setup::init::init(&wanted),
         Command::Join(wanted) => setup::join::join(&wanted),
         Command::Config {

@@ -55,10 +55,12 @@ impl History {
     pub(super) fn restore(&self, key: &Key, value: &[u8]) {
         match parts(key) {
             Some((EVENT, ..)) => self.events.lock().add(serde_json::from_slice(value).ok()),
-            Some((kind, time, _)) if let Some(id) = sample_id(kind, time) => {
-                self.latencies.lock().restore(id, value);
+            Some((kind, time, _)) => {
+                if let Some(id) = sample_id(kind, time) {
+                    self.latencies.lock().restore(id, value);
+                }
             }
-            _ => {}
+            None => {}
         }
     }
 }

@@ -115,7 +115,8 @@ fn next_batch(history: &History, saved: &mut BTreeSet<Key>) -> Batch {
             batch.added.push((key, value));
         }
     }
-    batch.removed = saved.extract_if(.., |key| !keys.contains(key)).collect();
+    batch.removed = Vec::from_iter(&*saved - &keys);
+    saved.retain(|key| keys.contains(key));
     batch
 }
 

@@ -25,7 +25,8 @@ pub struct Options {
 
 /// Serves the node on standard input and output, until that ends.
 pub fn run(options: &Options) -> anyhow::Result<()> {
-    crate::parts::end_at_a_panic();
+    // It would be called `exe`, after the link that started it.
+    rustix::thread::set_name(c"isthmus-history")?;
     // The node's next start needs sled's lock at once.
     set_parent_process_death_signal(Some(Signal::KILL))?;
     if let Err(error) = serve(options) {

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tests::Node::{self, A1, B1, W1};
 use tests::cluster::{Cluster, Options};
-use tests::patience::wait_until;
+use tests::patience::{pass, wait_until};
 use tests::tool;
 
 /// When a1 saw b1 go down, as the witness tells it.
@@ -168,7 +168,7 @@ fn on_a_nearly_full_disk_the_files_stay_and_are_written_again_once_there_is_room
         let log = fs::read_to_string(cluster.folder().join("a1.log")).ok()?;
         log.contains("its disk is nearly full").then_some(())
     });
-    std::thread::sleep(Duration::from_secs(3));
+    pass(Duration::from_secs(3));
     until_saved(&cluster, first_ms);
 
     fs::remove_file(ballast).unwrap();
