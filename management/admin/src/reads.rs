@@ -84,6 +84,8 @@ impl Handler for endpoints::explain_domain {
 }
 
 impl Handler for endpoints::list_latencies {
+    const QUERY: &str = "volume";
+
     async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
         let facts = facts_of_nodes(api.cluster.as_ref()).await;
         let volume = self.query.volume.map(|name| facts.volume_named(&name));
