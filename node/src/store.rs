@@ -201,6 +201,7 @@ fn is_a_nodes(name: &str) -> bool {
         "journal",
         "journal-damaged",
         "lock",
+        "history",
         "probe",
         "raft",
         "store",
