@@ -37,7 +37,7 @@ pub struct OwnState {
     pub https_url: Option<String>,
     /// The same by its other names.
     pub https_aliases: Vec<String>,
-    /// What it has timed and seen in the last week.
+    /// The latencies and events of the last week.
     pub history: Arc<History>,
     /// Where it serves NBD over TLS.
     pub nbds_address: Option<String>,

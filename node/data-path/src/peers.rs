@@ -13,9 +13,9 @@ use std::time::Duration;
 pub const SERVICE_KVDB: u8 = 1;
 /// What the node says about itself and a [`crate::pages::Span`] of its replicas: JSON of `NodeTelemetry`.
 pub const SERVICE_RUNTIME: u8 = 2;
-/// What a node has timed in the last week.
+/// A node's latencies of the last week.
 pub const SERVICE_LATENCIES: u8 = 21;
-/// What a node has seen in the last week: JSON of a list of `NodeEvent`. Versions before 0.4 answer nothing.
+/// A node's events of the last week: JSON of a list of `NodeEvent`. Versions before 0.4 answer nothing.
 pub const SERVICE_EVENTS: u8 = 24;
 /// About the snapshots that a node holds: JSON of the workers' `ImageQuestion`. Earlier versions answer nothing.
 pub const SERVICE_IMAGES: u8 = 22;

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 const EVENT: u8 = 3;
 
-/// What a node has timed and seen in the last week.
+/// A node's latencies and events of the last week.
 #[derive(Debug, Default)]
 pub struct History {
     pub latencies: Mutex<Ledger>,

@@ -29,7 +29,7 @@ pub struct SampleId {
     pub tier: Tier,
 }
 
-/// What a series measures.
+/// The operation that a series measures, with its volume or peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Subject {
     Node(LatencyKind),
