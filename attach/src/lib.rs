@@ -13,9 +13,12 @@
 //!
 //! The rest fits a device into its host: [`partitions`] and `udev`, the [`guard`] for a killed process, and [`shutdown`]. The last two
 //! run in a `companion` process.
+//!
+//! [`browse`] mounts a snapshot or a backup read-only, without an attachment.
 
 pub mod attachments;
 pub mod blank;
+pub mod browse;
 mod companion;
 pub mod device;
 pub mod export;

@@ -6,6 +6,7 @@
 
 use crate::blank;
 use crate::device::Device;
+use crate::device::loop_device::LoopDevice;
 use crate::nbd::allocation::Allocation;
 use anyhow::{Context, anyhow, bail, ensure};
 use rustix::fs::MemfdFlags;
@@ -90,6 +91,29 @@ pub(crate) fn open(base: Device, name: &str, key: &Key, how: &Unlock<'_>) -> any
     words.extend(how.read_only.then_some("--readonly"));
     cryptsetup(&words, Some(key))?;
     Ok(())
+}
+
+/// Creates the mapping `name` on `base`, also for LUKS1. The kernel removes it once the returned file and all other users have closed it.
+pub(crate) fn open_temporarily(
+    base: LoopDevice,
+    name: &str,
+    key: &Key,
+) -> io::Result<(File, Device)> {
+    let path = Device::Loop(base).path();
+    cryptsetup(
+        &["open", "--type=luks", &path.to_string_lossy(), name],
+        Some(key),
+    )?;
+    let is_ours = |it: &Device| it.attribute("dm/name").as_deref() == Some(name);
+    let opened = Device::all().and_then(|all| {
+        let mapping = all
+            .into_iter()
+            .find(is_ours)
+            .ok_or(io::ErrorKind::NotFound)?;
+        Ok((File::open(mapping.path())?, mapping))
+    });
+    cryptsetup(&["close", "--deferred", name], None)?;
+    opened
 }
 
 /// Checks that the key would unlock a volume of so many bytes, on a copy of its header. `read` fills a buffer from an offset.

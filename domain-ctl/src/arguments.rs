@@ -9,6 +9,7 @@ mod drill;
 mod flatten;
 mod jobs;
 mod labels;
+pub mod mount;
 pub mod peers;
 pub mod protections;
 mod recovery;

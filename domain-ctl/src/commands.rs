@@ -30,9 +30,11 @@ mod losses;
 mod maintenance;
 mod manual;
 mod members;
+mod mount;
 mod nodes;
 mod peers;
 mod places;
+mod process;
 mod protections;
 mod rebalance;
 mod recovery;
@@ -56,6 +58,7 @@ mod tests;
 
 pub use grammar::CommandLine;
 
+use crate::arguments::mount::Mount;
 use crate::arguments::{Activate, Deactivate, Report};
 use crate::client::Client;
 use crate::failure::Failure;
@@ -89,6 +92,7 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         | Command::Context { .. }
         | Command::Completion { .. }
         | Command::Manual { .. } => Client::local()?,
+        Command::Unmount(wanted) => return mount::unmount(&arguments, &wanted.directory),
         Command::Status { check: true, .. } => return verdict::check(Client::new(&arguments)),
         _ => Client::new(&arguments)?,
     };
@@ -109,6 +113,7 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
             Get::Backups(wanted) => backups::get(&client, wanted),
             Get::Peers(wanted) => peers::get(&client, &wanted),
             Get::Protections(wanted) => protections::get(&client, &wanted),
+            Get::Drills => drill::get(&client),
             Get::Capacity => capacity::get(&client),
             Get::Settings => settings::get(&client),
             Get::Links => links::get(&client),
@@ -243,6 +248,10 @@ pub fn run(line: CommandLine) -> Result<(), Failure> {
         Command::Publish { what } => places::publish(&client, &what),
         Command::Detach { what } => places::detach(&client, &what),
         Command::Unpublish { what } => places::unpublish(&client, &what),
+        Command::Mount {
+            what: Mount::Volume(wanted),
+        } => mount::mount(&client, &wanted),
+        Command::Unmount(_) => unreachable!("it needs no client"),
         Command::Drill(wanted) => drill::run(&client, &wanted),
         Command::Report {
             what: Report::Failover(selection),

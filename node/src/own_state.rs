@@ -41,6 +41,8 @@ pub struct OwnState {
     pub history: Arc<History>,
     /// Where it serves NBD over TLS.
     pub nbds_address: Option<String>,
+    /// The failover policy in its configuration.
+    pub failover: isthmus_api::FailoverPolicy,
     /// Its PEM files.
     pub tls: isthmus_config::Tls,
     /// Its way to the others.
@@ -115,6 +117,7 @@ impl OwnState {
             transfers: self.workers.transfers.list(),
             encrypted: self.encrypted,
             secret_keys: self.workers.machine.key_ids(),
+            failover: Some(self.failover),
             sessions: Some(self.sessions()),
             updates_waiting: self.waiting.list(),
             store_bytes_total: space.map(|space| space.total_bytes),

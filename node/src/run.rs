@@ -192,6 +192,11 @@ async fn live(
         https_aliases: https_aliases(config),
         history: Arc::default(),
         nbds_address: (config.listen.nbds).map(|it| visitors::reached_at(config, it).to_string()),
+        failover: isthmus_api::FailoverPolicy {
+            automatic: config.failover.policy == FailoverPolicy::Automatic,
+            after_ms: config.failover.after_ms,
+            auto_activate: config.failover.auto_activate,
+        },
         tls: config.tls.clone(),
         store: store.clone(),
         generation: generation.clone(),

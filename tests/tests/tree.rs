@@ -32,7 +32,7 @@ const ARROWS: [(&str, &[&str]); 34] = [
             "isthmus-mutation",
         ],
     ),
-    ("isthmus-api", &[]),
+    ("isthmus-api", &["isthmus-notation"]),
     ("isthmus-notation", &[]),
     ("isthmus-config", &["isthmus-engine", "isthmus-catalog"]),
     ("isthmus-disk", &["isthmus-journal"]),

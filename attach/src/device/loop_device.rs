@@ -6,6 +6,7 @@ use crate::mounts;
 use rustix::ioctl::{self, Getter, IntegerSetter, NoArg, Setter};
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -20,6 +21,7 @@ const LOOP_SET_CAPACITY: ioctl::Opcode = 0x4C07;
 const LOOP_SET_DIRECT_IO: ioctl::Opcode = 0x4C08;
 const LOOP_CONFIGURE: ioctl::Opcode = 0x4C0A;
 const LOOP_CTL_ADD: ioctl::Opcode = 0x4C80;
+const LO_FLAGS_AUTOCLEAR: u32 = 4;
 const LO_FLAGS_PARTSCAN: u32 = 8;
 const LO_FLAGS_DIRECT_IO: u32 = 16;
 const LOOP_MAJOR: u32 = 7;
@@ -147,24 +149,41 @@ impl LoopDevice {
 
     /// Makes a device over a file, without caching what that holds a second time where the kernel can do so.
     pub fn over(file: &Path, block_bytes: u32, partitions: Partitions) -> io::Result<LoopDevice> {
+        let flags = match partitions {
+            Partitions::Shown => LO_FLAGS_PARTSCAN,
+            Partitions::Hidden => 0,
+        };
+        Ok(LoopDevice::create(file, 0..0, block_bytes, flags)?.1)
+    }
+
+    /// Makes a device over a range of a file. The kernel frees it once the returned file and all other users have closed it.
+    pub(crate) fn temporary(file: &Path, range: Range<u64>) -> io::Result<(File, LoopDevice)> {
+        let (_writable, device) = LoopDevice::create(file, range, 512, LO_FLAGS_AUTOCLEAR)?;
+        // A kernel may refuse to mount a device that is open for writing.
+        Ok((File::open(device.path())?, device))
+    }
+
+    /// An empty range stands for the whole file.
+    fn create(
+        file: &Path,
+        range: Range<u64>,
+        block_bytes: u32,
+        flags: u32,
+    ) -> io::Result<(File, LoopDevice)> {
         let backing = File::options()
             .read(true)
             .write(true)
             .custom_flags(libc::O_DIRECT)
             .open(file)?;
         let mounts = mounts::all()?;
-        let flags = match partitions {
-            Partitions::Shown => LO_FLAGS_PARTSCAN,
-            Partitions::Hidden => 0,
-        };
         for number in 0..DEVICES_MAX {
             let device = LoopDevice { number };
             if device.file().is_some() || Device::Loop(device).is_left_in(&mounts) {
                 continue;
             }
             device.make_node()?;
-            match device.configure(&backing, block_bytes, flags, mark_bytes(file)) {
-                Ok(()) => return Ok(device),
+            match device.configure(&backing, &range, block_bytes, flags, mark_bytes(file)) {
+                Ok(open) => return Ok((open, device)),
                 // Somebody was faster.
                 Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {}
                 Err(error) => return Err(error),
@@ -208,10 +227,11 @@ impl LoopDevice {
     fn configure(
         self,
         backing: &File,
+        range: &Range<u64>,
         block_bytes: u32,
         flags: u32,
         mark: [u8; NAME_BYTES],
-    ) -> io::Result<()> {
+    ) -> io::Result<File> {
         let device = Device::Loop(self).open()?;
         let config = |flags| Config {
             fd: backing.as_raw_fd().cast_unsigned(),
@@ -220,8 +240,8 @@ impl LoopDevice {
                 device: 0,
                 inode: 0,
                 rdevice: 0,
-                offset: 0,
-                size_limit: 0,
+                offset: range.start,
+                size_limit: range.end - range.start,
                 number: 0,
                 encrypt_type: 0,
                 encrypt_key_size: 0,
@@ -241,7 +261,7 @@ impl LoopDevice {
             )
         };
         match configured {
-            Ok(()) => Ok(()),
+            Ok(()) => Ok(device),
             Err(rustix::io::Errno::INVAL) => {
                 // SAFETY: as above.
                 unsafe {
@@ -254,7 +274,7 @@ impl LoopDevice {
                 let _ = unsafe {
                     ioctl::ioctl(&device, IntegerSetter::<LOOP_SET_DIRECT_IO>::new_usize(1))
                 };
-                Ok(())
+                Ok(device)
             }
             Err(error) => Err(error.into()),
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
 #[command(
-    after_help = "Examples:\n  domain-ctl set cluster --rebuild-after 30m\n  domain-ctl set cluster --overcommit-limit 200%"
+    after_help = "Examples:\n  domain-ctl set cluster --rebuild-after 30m\n  domain-ctl set cluster --overcommit-limit 200%\n  domain-ctl set cluster --failover automatic --failover-after 30s"
 )]
 pub struct SetCluster {
     /// Rebuild a node's replicas on other nodes once it has been gone for this long
@@ -17,6 +17,15 @@ pub struct SetCluster {
     /// Refuse to provision more than this share of a site's disks
     #[arg(long, value_name = "PERCENT|off", value_parser = percent_or_off, group = "change")]
     pub overcommit_limit: Option<u32>,
+    /// Who deactivates a lost site: you, or the cluster; configuration leaves it to [failover] in the nodes' files
+    #[arg(long, value_name = "POLICY", value_parser = ["manual", "automatic", "configuration"], group = "change")]
+    pub failover: Option<String>,
+    /// Fail over automatically once a site has been silent for this long, 3s to 1h
+    #[arg(long, value_name = "DURATION", value_parser = seconds, group = "change")]
+    pub failover_after: Option<u32>,
+    /// Whether a site that was deactivated automatically is activated again when it is back
+    #[arg(long, value_name = "true|false", num_args = 0..=1, default_missing_value = "true", hide_possible_values = true, group = "change")]
+    pub auto_activate: Option<bool>,
     /// Reason to record in the audit trail
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub reason: String,

@@ -5,9 +5,11 @@ use clap::{ArgGroup, Args, value_parser};
 
 /// A schedule to make.
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("when").required(true)), group(ArgGroup::new("which").required(true)))]
+#[command(group(ArgGroup::new("when").required(true)), group(ArgGroup::new("which")))]
+#[command(group(ArgGroup::new("drill").conflicts_with_all(["repository", "keep", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "max_space", "limit"])))]
+#[command(group(ArgGroup::new("scope").required(true).multiple(true).args(["volumes", "selector", "drill_site", "drill_protection", "drill_repository"])))]
 #[command(
-    after_help = "Examples:\n  domain-ctl create schedule often --every 15m --keep 24 --keep-daily 7 --volume db --volume wal\n  domain-ctl create schedule nightly --cron @daily --time-zone Europe/Berlin --selector app=shop\n  domain-ctl create schedule offsite --repository offsite --selector app=shop --cron '0 */2 * * *' --keep-daily 7\nEach run is one snapshot or backup over all its volumes. A snapshot is kept if any --keep flag selects it. Without these flags, the last 24 are kept."
+    after_help = "Examples:\n  domain-ctl create schedule often --every 15m --keep 24 --keep-daily 7 --volume db --volume wal\n  domain-ctl create schedule nightly --cron @daily --time-zone Europe/Berlin --selector app=shop\n  domain-ctl create schedule offsite --repository offsite --selector app=shop --cron '0 */2 * * *' --keep-daily 7\n  domain-ctl create schedule prove --cron @weekly --drill-repository offsite\nEach run is one snapshot, backup or drill over all its volumes. A snapshot is kept if any --keep flag selects it. Without these flags, the last 24 are kept."
 )]
 pub struct CreateSchedule {
     /// 1 to 46 characters from a-z 0-9 . _ -; its snapshots are called NAME-DATE-TIME
@@ -35,6 +37,15 @@ pub struct CreateSchedule {
     /// Back up to this repository instead of keeping snapshots; the --keep flags then apply to the backups
     #[arg(long, value_name = "NAME", conflicts_with = "max_space")]
     pub repository: Option<String>,
+    /// Drill instead: read a new snapshot at this site; by default, of all volumes
+    #[arg(long, value_name = "SITE", group = "drill")]
+    pub drill_site: Option<String>,
+    /// Drill instead: at the receiver, read this protection's newest point
+    #[arg(long, value_name = "NAME", group = "drill")]
+    pub drill_protection: Option<String>,
+    /// Drill instead: read each volume's newest backup in this repository
+    #[arg(long, value_name = "NAME", group = "drill")]
+    pub drill_repository: Option<String>,
     /// Keep the last N snapshots
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
     pub keep: Option<u16>,

@@ -1,7 +1,7 @@
 //! `drill DOMAIN`: clones of one point in time are served at a site, looked at, and removed (decision 54).
 //!
 //! Reading order: [`site`] (where clones are opened) with [`tunnel`], [`point`] (what is cloned) with [`far_point`], [`mod@run`] (the names of what a drill makes), [`trial`] (what is
-//! done to each clone) with [`reading`], [`device`] and [`check`]; then [`removal`], [`report`] and [`interruption`].
+//! done to each clone) with [`reading`], [`device`] and [`check`]; then [`record`], [`removal`], [`report`] and [`interruption`].
 
 mod check;
 mod device;
@@ -9,12 +9,15 @@ mod far_point;
 mod interruption;
 mod point;
 mod reading;
+mod record;
 mod removal;
 mod report;
 mod run;
 mod site;
 mod trial;
 mod tunnel;
+
+pub use record::get;
 
 use crate::arguments::Drill;
 use crate::client::Client;
@@ -40,6 +43,9 @@ enum Subject<'a> {
 /// # Errors
 /// When it can't begin, a volume does not pass, or something of it is left.
 pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
+    if let Some(repository) = &wanted.repository {
+        return record::of_backups(client, wanted, repository);
+    }
     let certificates = wanted.tls_certificates.as_deref();
     let site = Site::find(client, wanted.domain.as_deref(), certificates.is_some())?;
     let subject = match &wanted.protection {
@@ -83,7 +89,9 @@ pub fn run(client: &Client, wanted: &Drill) -> Result<(), Failure> {
             run: &run,
             check: check.as_ref(),
         };
-        Ok((trial.of_all(), point))
+        let findings = trial.of_all();
+        record::findings(client, wanted, &site.name, &point, &findings);
+        Ok((findings, point))
     });
     let left = removal::of_this_drill(client, &run);
     left.iter()

@@ -308,7 +308,16 @@ pub enum Command {
         #[command(subcommand)]
         what: Detach,
     },
-    /// Test on clones that a site can serve your volumes, without disturbing production
+    /// Get files back: mount a snapshot, a far point or a backup read-only
+    Mount {
+        /// What to mount.
+        #[command(subcommand)]
+        what: crate::arguments::mount::Mount,
+    },
+    /// End such a mount
+    #[command(alias = "umount")]
+    Unmount(crate::arguments::mount::Unmount),
+    /// Prove that a site, a far copy or a backup can be read, without disturbing production
     Drill(Drill),
     /// Show a failover's outcome for each volume: which replicas were in sync, and whether anything
     /// was lost
@@ -457,6 +466,9 @@ pub enum Get {
     /// Provisioned, used and free space of each site, its growth, and the days left
     #[command(after_help = "Example:\n  domain-ctl get capacity")]
     Capacity,
+    /// When each copy of each volume was last proven by a drill
+    #[command(alias = "drill", after_help = "Example:\n  domain-ctl get drills")]
+    Drills,
     /// The settings of the whole cluster
     #[command(after_help = "Example:\n  domain-ctl get settings")]
     Settings,
@@ -552,7 +564,7 @@ pub enum Create {
     JoinToken(crate::arguments::CreateJoinToken),
     /// A client certificate, for NBD over TLS or the admin API
     Certificate(CreateCertificate),
-    /// A schedule that takes snapshots or backups at set times, and deletes the old ones
+    /// A schedule that takes snapshots or backups at set times and deletes the old ones, or runs drills
     Schedule(CreateSchedule),
     /// A repository for backups, in restic's format: a new one, or one that exists at the URL
     #[command(alias = "repo")]

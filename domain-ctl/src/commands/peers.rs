@@ -3,7 +3,7 @@
 use super::listing::{self, Kind};
 use super::login::prompt;
 use super::repositories::secret_files;
-use super::{schedules, several, some_of};
+use super::{several, some_of};
 use crate::arguments::peers::{self, SetPeer};
 use crate::arguments::{Deletion, Selection};
 use crate::client::Client;
@@ -231,7 +231,7 @@ fn state(peer: &Peer, now_ms: u64) -> String {
 fn retention(peer: &Peer) -> String {
     match peer.min_retention_seconds {
         0 => "none".to_owned(),
-        seconds => schedules::interval(seconds),
+        seconds => isthmus_notation::duration::interval(seconds),
     }
 }
 

@@ -13,7 +13,7 @@ pub use roles::{agree, confirm, fail_over, relocate, reverse};
 pub use verification::verify;
 
 use super::listing::Kind;
-use super::{schedules, several, some_of};
+use super::{several, some_of};
 use crate::arguments::Wanted;
 use crate::arguments::protections::{
     self, DeleteProtection, NamedProtection, SetProtection, Synchronize,
@@ -39,7 +39,7 @@ const PROTECTIONS: Kind<Protection> = Kind {
         ("RPO-TARGET", |it, _| {
             it.plan
                 .rpo_target_seconds
-                .map(schedules::interval)
+                .map(isthmus_notation::duration::interval)
                 .unwrap_or_default()
         }),
         ("LAST-TRANSFER", |it, _| {

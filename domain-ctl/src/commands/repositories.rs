@@ -84,7 +84,7 @@ pub fn describe(client: &Client, name: String) -> Result<(), Failure> {
             0 => "only by hand".to_owned(),
             seconds => format!(
                 "every {}, reading {}% of the data",
-                super::schedules::interval(seconds),
+                isthmus_notation::duration::interval(seconds),
                 f64::from(it.check_read_per_mille) / 10.0
             ),
         };

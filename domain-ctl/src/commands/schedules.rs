@@ -10,7 +10,8 @@ use isthmus_api::schedules::{
     CreateSchedule, Keep, LocalTime, ObservedSchedule, ReplaceSchedule, RunState, Schedule,
     ScheduleAction, ScheduleList, SchedulePlan, ScheduleRun, SwitchSchedule,
 };
-use isthmus_api::{ApiError, ReasonQuery, endpoints, size};
+use isthmus_api::{ApiError, CopyKind, DrillTarget, ReasonQuery, endpoints, size};
+use isthmus_notation::duration::interval;
 
 /// Volumes that a line of the table names.
 const NAMED_MAX: usize = 3;
@@ -33,6 +34,7 @@ const SCHEDULES: Kind<Schedule> = Kind {
         let plan = &schedule.plan;
         let volumes = match &plan.selector {
             Some(selector) => format!("{selector} ({})", schedule.matched.len()),
+            None if plan.volumes.is_empty() => format!("all ({})", schedule.matched.len()),
             None if plan.volumes.len() > NAMED_MAX => format!("{} volumes", plan.volumes.len()),
             None => plan.volumes.join(","),
         };
@@ -47,9 +49,11 @@ const SCHEDULES: Kind<Schedule> = Kind {
             schedule.succeeded.to_string(),
             schedule.failed.to_string(),
             schedule.missed.to_string(),
-            plan.repository
-                .as_ref()
-                .map_or_else(|| schedule.snapshots.to_string(), |it| format!("in {it}")),
+            match (&plan.drill, &plan.repository) {
+                (Some(copy), _) => format!("none: drills {copy}"),
+                (None, Some(repository)) => format!("in {repository}"),
+                (None, None) => schedule.snapshots.to_string(),
+            },
         ]
     },
     wide: &[
@@ -93,11 +97,20 @@ pub fn describe(client: &Client, name: &str) -> Result<(), Failure> {
 /// `create schedule NAME …`.
 pub fn create(client: &Client, wanted: arguments::CreateSchedule) -> Result<(), Failure> {
     let (name, reason) = (wanted.name, wanted.reason);
+    let drills = [
+        (CopyKind::Site, wanted.drill_site),
+        (CopyKind::FarCopy, wanted.drill_protection),
+        (CopyKind::Backup, wanted.drill_repository),
+    ];
+    let drill =
+        (drills.into_iter()).find_map(|(kind, name)| Some(DrillTarget { kind, name: name? }));
     let plan = SchedulePlan {
-        action: wanted
-            .repository
-            .as_ref()
-            .map_or(ScheduleAction::Snapshot, |_| ScheduleAction::Backup),
+        action: match (&drill, &wanted.repository) {
+            (Some(_), _) => ScheduleAction::Drill,
+            (None, Some(_)) => ScheduleAction::Backup,
+            (None, None) => ScheduleAction::Snapshot,
+        },
+        drill,
         repository: wanted.repository,
         every_seconds: wanted.every,
         cron: wanted.cron,
@@ -151,7 +164,7 @@ pub fn change(client: &Client, wanted: arguments::SetSchedule) -> Result<(), Fai
         weekly: wanted.keep_weekly.unwrap_or(plan.keep.weekly),
         monthly: wanted.keep_monthly.unwrap_or(plan.keep.monthly),
     };
-    if plan.keep == Keep::default() {
+    if plan.keep == Keep::default() && plan.drill.is_none() {
         return Err(Failure::Usage(
             "that would remove the schedule's last keep rule: add another, such as --keep 24"
                 .to_owned(),
@@ -168,15 +181,23 @@ pub fn change(client: &Client, wanted: arguments::SetSchedule) -> Result<(), Fai
 }
 
 fn print_saved(shown: &ObservedSchedule, verb: &str) -> Result<(), Failure> {
+    let plan = &shown.schedule.plan;
+    let work = match &plan.drill {
+        Some(copy) => format!("drills {copy}"),
+        None => format!("keeps {}", keep(plan)),
+    };
     output::print(shown, |ObservedSchedule { schedule, .. }| {
         format!(
-            "Schedule {} {verb} successfully\nNext run: {}; keeps {}\n",
+            "Schedule {} {verb} successfully\nNext run: {}; {work}\n",
             schedule.name,
             next_in_zone(schedule),
-            keep(&schedule.plan)
         )
     })?;
-    if shown.schedule.matched.is_empty() {
+    if shown.schedule.matched.is_empty() && plan.drill.is_some() {
+        output::complain(
+            "note: no matching volume has such a copy yet; the schedule's runs fail until one has",
+        );
+    } else if shown.schedule.matched.is_empty() {
         output::complain(
             "note: no volume has these labels; the schedule's runs fail until a volume has them (`domain-ctl label volume`)",
         );
@@ -218,6 +239,7 @@ fn description(schedule: &Schedule) -> String {
     };
     let volumes = match &plan.selector {
         Some(selector) => format!("{selector} (now: {matched})"),
+        None if plan.volumes.is_empty() => format!("all (now: {matched})"),
         None if plan.volumes == schedule.matched => matched,
         None => format!("{} (existing: {matched})", plan.volumes.join(", ")),
     };
@@ -231,9 +253,10 @@ fn description(schedule: &Schedule) -> String {
         ("Time zone", plan.time_zone.clone()),
         ("Volumes", volumes),
         ("Keeps", keep(plan)),
-        match &plan.repository {
-            Some(repository) => ("Repository", repository.clone()),
-            None => ("Snapshots", schedule.snapshots.to_string()),
+        match (&plan.drill, &plan.repository) {
+            (Some(copy), _) => ("Drills", copy.to_string()),
+            (None, Some(repository)) => ("Repository", repository.clone()),
+            (None, None) => ("Snapshots", schedule.snapshots.to_string()),
         },
         (
             "Space",
@@ -264,15 +287,10 @@ fn when(plan: &SchedulePlan) -> String {
     }
 }
 
-/// `90s`, `15m` or `7d`: exact, in the largest unit that fits.
-pub fn interval(seconds: u64) -> String {
-    let mut units = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into_iter();
-    let unit = units.find(|(scale, _)| seconds.is_multiple_of(*scale));
-    let (scale, unit) = unit.unwrap_or((1, 's'));
-    format!("{}{unit}", seconds / scale)
-}
-
 fn keep(plan: &SchedulePlan) -> String {
+    if plan.drill.is_some() {
+        return "-".to_owned();
+    }
     let keep = plan.keep;
     let rules = [
         (keep.last, "newest"),

@@ -4,7 +4,8 @@ use crate::arguments::cluster::SetCluster;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::{output, table};
-use isthmus_api::{ChangeSettings, ClusterSettings, endpoints};
+use isthmus_api::{ChangeSettings, ClusterSettings, FailoverChoice, FailoverSettings, endpoints};
+use isthmus_notation::duration::interval;
 
 /// `get settings`.
 pub fn get(client: &Client) -> Result<(), Failure> {
@@ -16,6 +17,13 @@ pub fn change(client: &Client, wanted: SetCluster) -> Result<(), Failure> {
     let wanted = ChangeSettings {
         rebuild_after_seconds: wanted.rebuild_after,
         overcommit_limit_percent: wanted.overcommit_limit,
+        failover: wanted.failover.map(|it| match it.as_str() {
+            "manual" => FailoverChoice::Manual,
+            "automatic" => FailoverChoice::Automatic,
+            _ => FailoverChoice::Configuration,
+        }),
+        failover_after_seconds: wanted.failover_after,
+        auto_activate: wanted.auto_activate,
         reason: wanted.reason,
     };
     output::print(&client.call(&endpoints::change_settings(&wanted))?, text)
@@ -32,8 +40,31 @@ fn text(settings: &ClusterSettings) -> String {
         0 => "off".to_owned(),
         percent => format!("{percent}%"),
     };
+    let policy = settings.failover.as_ref();
     table::render(
-        &["REBUILD-AFTER", "OVERCOMMIT-LIMIT"],
-        &[vec![after, limit]],
+        &["REBUILD-AFTER", "OVERCOMMIT-LIMIT", "FAILOVER"],
+        &[vec![
+            after,
+            limit,
+            policy.map_or_else(|| "-".to_owned(), failover),
+        ]],
     )
+}
+
+/// The failover policy in words.
+pub fn failover(settings: &FailoverSettings) -> String {
+    let policy = settings.policy;
+    let after = interval(policy.after_ms.div_ceil(1000));
+    let mut text = match (policy.automatic, policy.auto_activate) {
+        (false, _) => "manual".to_owned(),
+        (true, false) => format!("automatic after {after}"),
+        (true, true) => format!("automatic after {after}, and so is the activation"),
+    };
+    if !settings.differing_nodes.is_empty() {
+        let nodes = super::some_of(&settings.differing_nodes);
+        text.push_str(&format!(
+            " (but configured differently on {nodes}: use domain-ctl set cluster --failover)"
+        ));
+    }
+    text
 }

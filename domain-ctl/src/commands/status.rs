@@ -99,6 +99,12 @@ fn details(status: &Status) -> String {
         );
         text.push_str(&explained(line, &domain.reason, &domain.next));
     }
+    if let Some(policy) = &status.failover {
+        text.push_str(&format!(
+            "Failover: {}\n",
+            super::settings::failover(policy)
+        ));
+    }
     let kvdb = &status.kvdb;
     let margin = match kvdb.quorum_margin {
         None => coloured("NO QUORUM: nothing can be committed", Colour::Red),
@@ -142,10 +148,18 @@ fn details(status: &Status) -> String {
         lines,
         "nodes in maintenance: domain-ctl status -o json",
     ));
-    let states = status.volumes_by_state.iter();
-    let states: Vec<String> = states
-        .map(|(state, count)| format!("{count} {state}"))
-        .collect();
+    // The API counts a far copy as idle.
+    let mut by_state = status.volumes_by_state.clone();
+    let received =
+        (status.protections.iter()).filter(|it| it.role == isthmus_api::ProtectionRole::Receiver);
+    let copies = received.map(|it| it.volumes.len() as u32).sum::<u32>();
+    if let Some(idle) = by_state.get_mut("Idle") {
+        let standby = copies.min(*idle);
+        *idle -= standby;
+        by_state.insert("Standby".to_owned(), standby);
+    }
+    let states = by_state.iter().filter(|(_, count)| **count > 0);
+    let states = Vec::from_iter(states.map(|(state, count)| format!("{count} {state}")));
     text.push_str(&format!(
         "Volumes: {}{}, in sync everywhere: {}\n",
         status.volumes,

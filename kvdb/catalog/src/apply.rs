@@ -49,6 +49,7 @@ mod snapshots;
 mod stop_permits;
 mod upkeep;
 mod volumes;
+mod words;
 
 pub use saved::Differences;
 
@@ -174,6 +175,7 @@ impl Catalog {
             Command::Upkeep(command) => self.on_upkeep(command, &request.cause),
             Command::Owned(owner, command) => self.on_owned(owner, command, &request.cause),
             Command::Joining(command) => self.on_joining(command, at_ms),
+            Command::Drill(command) => self.on_drill(command, &request.cause),
             Command::Nothing => Ok(Outcome::Unchanged(Answer::Done)),
         }
     }

@@ -3,6 +3,7 @@
 mod access;
 mod cluster;
 mod domain;
+mod drill;
 mod far;
 mod job;
 mod joining;
@@ -18,6 +19,7 @@ mod volume;
 pub use access::AccessCommand;
 pub use cluster::ClusterCommand;
 pub use domain::{DomainCommand, Newest, UpdateEnd};
+pub use drill::DrillCommand;
 pub use far::{FarCommand, PeerCommand, ProtectionCommand};
 pub use job::{IntakeStep, JobCommand, MoveStep};
 pub use joining::{JoinCommand, Joiner};
@@ -88,6 +90,8 @@ pub enum Command {
     Owned(Box<WorkOwner>, OwnedCommand),
     /// About a join token.
     Joining(Box<JoinCommand>),
+    /// About a drill.
+    Drill(Box<DrillCommand>),
     /// Changes nothing; proves that the asker reaches the leader.
     Nothing,
 }
@@ -101,6 +105,12 @@ impl From<UpkeepCommand> for Command {
 impl From<JoinCommand> for Command {
     fn from(command: JoinCommand) -> Command {
         Command::Joining(Box::new(command))
+    }
+}
+
+impl From<DrillCommand> for Command {
+    fn from(command: DrillCommand) -> Command {
+        Command::Drill(Box::new(command))
     }
 }
 

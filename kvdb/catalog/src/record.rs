@@ -1,5 +1,5 @@
 //! What kvdb keeps, by what it is about: `cluster` (the [`Catalog`] itself), `domain`, `node`, `volume` (found through `volumes`),
-//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `restore`, `schedule`, `repository`, `peer`, `protection` and `standing` (far copies), `job` (found through `jobs`),
+//! `replica` (what is proven of a volume's replicas), `attachment` (a volume as a block device), `snapshot` (found through `snapshots`), `restore`, `schedule`, `drill`, `repository`, `peer`, `protection` and `standing` (far copies), `job` (found through `jobs`),
 //! `access` (who may reach the cluster), `joining` (who may add nodes), and the `audit` trail.
 //!
 //! A fact about a node or a volume is a field of its record, and goes with it. Only the codec knows which version added it.
@@ -9,6 +9,7 @@ mod attachment;
 mod audit;
 mod cluster;
 mod domain;
+mod drill;
 mod identity;
 mod intake;
 mod job;
@@ -44,6 +45,7 @@ pub use domain::{
     DomainRecord, DomainRole, DomainState, DomainUpdate, FailoverReport, FailoverVolume,
     UpdateAction, UpdateStatus,
 };
+pub use drill::{DrillFailure, DrillJob, DrillResults, DrillTarget, PeerProof, PeerProofs, Proof};
 pub use identity::VolumeIdentity;
 pub use intake::{
     Destination, Intake, IntakePlan, IntakeSource, IntakeVolume, NewVolume, PlannedVolume,
@@ -79,7 +81,7 @@ pub use snapshot::{Cut, Hold, Origin, SnapshotMember, SnapshotRecord, SnapshotSt
 pub use snapshots::Snapshots;
 pub use standing::{Direction, Relation, Role, Standing};
 pub use unheard::{Inventory, UnheardImages};
-pub use upkeep::Upkeep;
+pub use upkeep::{FailoverPolicy, Upkeep};
 pub use volume::{
     Deletion, Durability, Handover, IoLimits, OnPeerLoss, Publication, Relocation,
     UnprotectedInterval, VolumePolicy, VolumeRecord,

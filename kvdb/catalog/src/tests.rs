@@ -9,6 +9,7 @@ mod configuration;
 mod deletions;
 mod diskless;
 mod domains;
+mod drills;
 mod evidence;
 mod far;
 mod fencing;

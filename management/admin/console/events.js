@@ -15,7 +15,7 @@ const SEEN = {
 };
 
 export function events() {
-  const changes = [...known.changes.values()].map((it) => (it.refused ? { ...it, level: 'warning', what: `refused: ${it.what}` } : it));
+  const changes = [...known.changes.values()].map((it) => (it.refused ? { ...it, level: 'warning', what: /\brefused\b/.test(it.what) ? it.what : `refused: ${it.what}` } : it));
   const seen = [...known.seen.values()].map((it) => {
     const [level, what] = it.to
       ? [{ Good: 'ok', Down: 'down' }[it.state] ?? 'warning', `the link to ${it.to} is ${it.state === 'LatencyExceeded' ? 'too slow' : spaced(it.state)}`]

@@ -9,7 +9,7 @@ import { picture } from './picture.js';
 import { need } from './state.js';
 import { state } from './table.js';
 import { progress } from './volume.js';
-import { clock, counted, now, since } from './words.js';
+import { clock, counted, interval, listed, now, since } from './words.js';
 
 const FINDINGS_MAX = 4;
 const UNPROTECTED_MAX = 8;
@@ -25,6 +25,7 @@ export function overview(status) {
     verdict(status),
     update && (isRunning(update) || now() - update.created_ms < recentMs) && domainUpdate(update, status),
     status.domains.length > 0 && h('div.map', { 'data-key': 'map' }, picture(status, links, volumes), outside(status, volumes)),
+    status.failover && status.site_loss.length > 1 && failoverPolicy(status.failover),
     unprotected(volumes ?? []),
   ];
 }
@@ -42,6 +43,18 @@ function verdict(status) {
         state(it.level.toLowerCase(), [h('span.unseen', `${it.level}: `), it.text]),
         h('span.quiet', it.since_ms && ` ${since(it.since_ms)}`, it.next && it.next !== first.next && ['; next: ', withCommands(it.next)]))),
       others.length > FINDINGS_MAX && h('li.quiet', `${others.length - FINDINGS_MAX} more: `, h('code', 'domain-ctl status'))));
+}
+
+/** @param {Api['FailoverSettings']} policy */
+function failoverPolicy({ automatic, after_ms: afterMs, auto_activate: activates, differing_nodes: differing }) {
+  const text = automatic
+    ? `A site that is silent for ${interval(Math.ceil(afterMs / 1000))} is deactivated, unless a volume would lose writes. `
+      + `When it returns, ${activates ? 'it is activated again' : 'you activate it'}.`
+    : 'If a site is lost, the other one takes over its volumes once you deactivate it.';
+  return h('p.quiet.policy', { 'data-key': 'policy' },
+    h('b', `Failover is ${automatic ? 'automatic' : 'manual'}. `), text,
+    differing.length > 0 && ` It is configured differently on ${listed(differing)}.`,
+    ' To change it: ', h('code', 'domain-ctl set cluster --failover'));
 }
 
 /** A far copy lags behind its source, so it does not count as in sync. */

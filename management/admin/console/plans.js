@@ -23,24 +23,26 @@ export const schedulePath = (name) => `/v1/schedules/${encodeURIComponent(name)}
 /** @param {Api['Schedule']} schedule */
 export function editSchedule(schedule) {
   const { name, plan } = schedule;
+  const hint = `Names, or labels such as app=shop${plan.drill ? '; empty for all' : ''}`;
+  const rules = plan.drill ? [] : RULES;
   /** @param {Values} values */
-  const warning = (values) => deletions(schedule, values);
+  const warning = (values) => (plan.drill ? undefined : deletions(schedule, values));
   return button('Edit', 'admin', 'plain', () => ask({
     title: `Edit ${name}`,
     text: unshown(plan),
     warning,
     fields: (entered) => [
       { name: 'by', label: 'Choose volumes', value: plan.selector ? 'labels' : 'names', options: [['names', 'By name'], ['labels', 'By their labels']] },
-      { name: 'volumes', label: 'Volumes', required: true, value: plan.selector ?? plan.volumes?.join(' '), hint: 'Names, or labels such as app=shop' },
+      { name: 'volumes', label: 'Volumes', required: !plan.drill, value: plan.selector ?? plan.volumes?.join(' '), hint },
       { name: 'when', label: 'When', required: true, value: plan.cron ?? interval(plan.every_seconds), hint: 'An interval such as 6h, or cron: 30 2 * * *' },
       { name: 'zone', label: 'Time zone', required: true, value: plan.time_zone, hint: 'For cron and the keep rules' },
-      ...RULES.map(([rule, label]) => ({ name: rule, label, value: String(plan.keep?.[rule] || '') })),
+      ...rules.map(([rule, label]) => ({ name: rule, label, value: String(plan.keep?.[rule] || '') })),
       ...warning({ ...plan.keep, zone: plan.time_zone, ...entered }) ? [{ name: 'deletes', tick: true, label: `Accept that older ${copiesOf(plan)} are deleted` }] : [],
     ],
     isConfirmed: (values) => values.deletes !== false,
     command: (values) => equivalent(name, plan, values),
     run: async (values) => {
-      const wrong = RULES.map(([rule]) => values[rule]).find((text) => !/^\d*$/.test(text.trim()) || Number(text) > KEPT_MAX);
+      const wrong = rules.map(([rule]) => values[rule]).find((text) => !/^\d*$/.test(text.trim()) || Number(text) > KEPT_MAX);
       if (wrong) throw new Error(`a keep rule can't be '${wrong}': use 0 to ${KEPT_MAX}`);
       // Otherwise this would undo somebody else's edit, or create a deleted schedule again.
       if (JSON.stringify((await read(schedulePath(name))).plan) !== JSON.stringify(plan)) {
@@ -52,6 +54,9 @@ export function editSchedule(schedule) {
     danger: (values) => Boolean(warning(values)),
   }));
 }
+
+/** @param {Api['DrillTarget']} copy */
+export const drillOf = ({ kind, name }) => `drill of ${{ site: 'site', 'far-copy': 'far copy', backup: 'the backups in' }[kind]} ${name}`;
 
 /** @param {Plan} plan */
 export const copiesOf = (plan) => (plan.repository ? 'backups' : 'snapshots');
@@ -67,11 +72,11 @@ function edited(plan, values) {
   return {
     ...plan,
     volumes: values.by === 'names' ? volumes.split(/[\s,]+/).filter(Boolean) : [],
-    selector: values.by === 'names' ? null : volumes,
+    selector: values.by === 'names' ? null : volumes || null,
     every_seconds: seconds ?? null,
     cron: seconds === undefined ? when : null,
     time_zone: values.zone.trim(),
-    keep: { ...plan.keep, ...keepOf(values) },
+    keep: plan.drill ? plan.keep : { ...plan.keep, ...keepOf(values) },
   };
 }
 
@@ -101,7 +106,8 @@ function deletions({ plan, suspended }, values) {
 }
 
 /** @param {Plan} plan */
-function unshown({ repository, space_bytes_max: space, bytes_per_second_max: rate }) {
+function unshown({ drill, repository, space_bytes_max: space, bytes_per_second_max: rate }) {
+  if (drill) return `Each run is still a ${drillOf(drill)}.`;
   const limit = space ? `, within ${bytes(space)}` : rate ? `, at up to ${bytes(rate)}/s` : rate === 0 ? ', at full speed' : '';
   return `It still ${repository ? `backs up to ${repository}` : 'takes snapshots'}${limit}. `
     + `A copy is kept if any rule selects it; without rules, the last ${KEPT_WITHOUT_RULES} are.`;
@@ -120,6 +126,7 @@ function equivalent(name, old, values) {
     volume: plan.volumes,
     selector: plan.selector,
     repository: plan.repository,
+    ...plan.drill && { [{ site: 'drill-site', 'far-copy': 'drill-protection', backup: 'drill-repository' }[plan.drill.kind]]: plan.drill.name },
     every: plan.every_seconds && interval(plan.every_seconds),
     cron: plan.cron,
     'time-zone': plan.time_zone !== 'UTC' && plan.time_zone,

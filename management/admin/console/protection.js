@@ -1,5 +1,5 @@
 // @ts-check
-// Which copies protect each volume, and how old they are. Volumes without any come first.
+// Which copies protect each volume, how old they are, and when a drill last proved them. Volumes without any come first.
 
 import { repositoryPage, volumePage } from './actions.js';
 import { h } from './dom.js';
@@ -27,11 +27,11 @@ export function protection(status) {
   const damaged = new Set(repositories().filter((it) => it.damage).map((it) => it.name));
   /** @param {Volume} volume */
   const damage = ({ newest_backup: newest }) => newest && damaged.has(newest.repository) && { by: `${newest.repository} is damaged`, level: 'down' };
-  /** @type {[string, (volume: Volume) => Copy][]} */
+  /** @type {[string, (volume: Volume) => Copy, ((volume: Volume) => Api['Proof'] | undefined)?][]} */
   const kinds = [
     ['Snapshot', (it) => ({ ms: it.newest_snapshot_ms, by: it.newest_snapshot_ms ? manual : null, ...snapshot.get(it.name) })],
-    ['Far copy', (it) => ({ ms: it.far_point?.at_ms, by: it.protection, level: protections.get(it.protection ?? '') })],
-    ['Backup', (it) => ({ ms: it.newest_backup?.time_ms, by: it.newest_backup && manual, ...backup.get(it.name), ...damage(it) })],
+    ['Far copy', (it) => ({ ms: it.far_point?.at_ms, by: it.protection, level: protections.get(it.protection ?? '') }), (it) => proofOf(it, 'far-copy', it.protection)],
+    ['Backup', (it) => ({ ms: it.newest_backup?.time_ms, by: it.newest_backup && manual, ...backup.get(it.name), ...damage(it) }), backupProof],
   ];
   /** @param {Volume} volume */
   const copies = (volume) => kinds.filter(([, of]) => of(volume).ms).map(([title]) => title.toLowerCase());
@@ -54,11 +54,11 @@ export function protection(status) {
           order: (it) => `${Number(copies(it).length > 0)} ${it.name}`,
           look: 'name',
         },
-        { title: 'Replicas', text: (it) => replicas(it)[1], cell: (it) => state(...replicas(it)), minor: true, look: 'whole' },
-        ...kinds.map(([title, of]) => ({
+        { title: 'Replicas', text: (it) => replicas(it)[1], cell: (it) => [state(...replicas(it)), siteProofs(it)], minor: true, look: 'whole' },
+        ...kinds.map(([title, of, proof]) => ({
           title,
           text: (/** @type {Volume} */ it) => of(it).by ?? '',
-          cell: (/** @type {Volume} */ it) => cell(of(it)),
+          cell: (/** @type {Volume} */ it) => [cell(of(it)), proof && of(it).ms ? proven(proof(it)) : null],
           order: (/** @type {Volume} */ it) => of(it).ms ?? 0,
         })),
       ],
@@ -93,6 +93,35 @@ function replicas(volume) {
   const [level, words] = replication(volume);
   const sites = new Set(volume.replicas.map((it) => it.domain)).size;
   return level !== 'ok' ? [level, words] : sites > 1 ? ['ok', `in sync at ${sites} sites`] : ['idle', 'at one site'];
+}
+
+/**
+ * @param {Volume} volume
+ * @param {Api['CopyKind']} kind
+ * @param {string | null} [name]
+ */
+const proofOf = (volume, kind, name) => volume.proofs?.find(({ copy }) => copy.kind === kind && copy.name === name);
+
+/**
+ * That of the newest backup's repository, unless a drill of another one has failed.
+ * @param {Volume} volume
+ */
+const backupProof = (volume) =>
+  volume.proofs?.find((it) => it.copy.kind === 'backup' && it.failed_ms) ?? proofOf(volume, 'backup', volume.newest_backup?.repository);
+
+/** @param {Volume} volume */
+function siteProofs(volume) {
+  const proofs = volume.proofs?.filter((it) => it.copy.kind === 'site') ?? [];
+  return proofs.length > 0 ? proofs.map((it) => proven(it, `${it.copy.name}: `)) : proven();
+}
+
+/**
+ * When a drill last read this copy.
+ * @param {Api['Proof']} [proof]
+ */
+function proven(proof, prefix = '') {
+  if (proof?.failed_ms) return detail(h('span', { title: proof.problem }, state('warning', `${prefix}drill failed ${age(proof.failed_ms)} ago`)));
+  return detail(proof?.passed_ms ? h('span', { title: clock(proof.passed_ms) }, `${prefix}proven ${age(proof.passed_ms)} ago`) : 'never proven');
 }
 
 /** @param {Copy} copy */

@@ -1,5 +1,5 @@
 // @ts-check
-// The schedules of snapshots and backups.
+// The schedules of snapshots, backups and drills.
 
 import { button } from './actions.js';
 import { withCommands } from './advice.js';
@@ -7,7 +7,7 @@ import { change } from './api.js';
 import { ask, problem } from './dialog.js';
 import { h } from './dom.js';
 import { repositories } from './outside.js';
-import { copiesOf, editSchedule, schedulePath } from './plans.js';
+import { copiesOf, drillOf, editSchedule, schedulePath } from './plans.js';
 import { failure, need } from './state.js';
 import { detail, state, table } from './table.js';
 import { clock, command, counted, interval, listed, parseInterval } from './words.js';
@@ -23,9 +23,9 @@ export const allSchedules = () => need(SCHEDULES, 5000)?.items;
 
 export function schedules() {
   /** @param {Schedule} it */
-  const work = ({ plan }) => `${plan.repository ? `backup to ${plan.repository}` : 'snapshot'} ${pace(plan)}`;
+  const work = ({ plan }) => `${plan.drill ? drillOf(plan.drill) : plan.repository ? `backup to ${plan.repository}` : 'snapshot'} ${pace(plan)}`;
   /** @param {Schedule} it */
-  const volumes = ({ plan, matched }) => (plan.selector ? `${plan.selector} (${counted(matched.length, 'volume')})` : listed(plan.volumes ?? []));
+  const volumes = ({ plan, matched }) => (plan.volumes?.length ? listed(plan.volumes) : `${plan.selector ?? 'all'} (${counted(matched.length, 'volume')})`);
   return table({
     noun: 'schedule',
     title: 'Schedules',
@@ -37,7 +37,7 @@ export function schedules() {
     columns: [
       { title: 'Name', text: (it) => `${it.name} ${work(it)}`, cell: (it) => [it.name, detail(work(it))] },
       { title: 'Volumes', text: volumes, minor: true },
-      { title: 'Keeps', text: ({ plan }) => keeps(plan.keep), minor: true },
+      { title: 'Keeps', text: ({ plan }) => (plan.drill ? '–' : keeps(plan.keep)), minor: true },
       { title: 'Last run', cell: lastRun, order: (it) => it.runs.at(-1)?.due.at_ms ?? 0 },
       { title: 'Next', cell: (it) => (it.next ? clock(it.next.at_ms) : '–'), order: (it) => it.next?.at_ms ?? 0, minor: true },
       { title: '', cell: (it) => h('div.buttons', editSchedule(it), suspendOrResume(it), deleteSchedule(it)) },
@@ -78,7 +78,7 @@ function suspendOrResume({ name, suspended }) {
 function deleteSchedule({ name, plan }) {
   return button('Delete', 'operator', 'plain', () => ask({
     title: `Delete schedule ${name}`,
-    text: `It takes no more ${copiesOf(plan)}. Those that it has taken stay until you delete them.`,
+    text: plan.drill ? 'It runs no more drills.' : `It takes no more ${copiesOf(plan)}. Those that it has taken stay until you delete them.`,
     command: ({ reason }) => command(['delete', 'schedule', name], { reason }),
     run: ({ reason }) => change('DELETE', `${schedulePath(name)}?${new URLSearchParams({ reason })}`),
     button: 'Delete',

@@ -19,6 +19,7 @@ mod console;
 mod context;
 mod credentials;
 mod deletions;
+mod drills;
 mod errors;
 mod evacuation;
 mod events;
@@ -52,6 +53,7 @@ pub mod tokens;
 mod upgrade;
 mod upkeep;
 pub mod visitors;
+mod volume_data;
 
 #[cfg(test)]
 mod tests;

@@ -75,6 +75,7 @@ pub fn runtime(node: u32) -> NodeTelemetry {
         encrypted: None,
         transfers: Vec::new(),
         secret_keys: Vec::new(),
+        failover: None,
         node,
         name: NODES[node as usize - 1].1.to_owned(),
         version: "0".to_owned(),

@@ -3,7 +3,7 @@
 use crate::access::DECIDED_WITHIN;
 use crate::context::{Api, earlier, propose};
 use crate::errors::HttpError;
-use crate::gather::{self, facts, facts_of_nodes};
+use crate::gather::{facts, facts_of_nodes};
 use crate::handler::{Call, Handler, Reply};
 use isthmus_advice::facts::node_named;
 use isthmus_advice::upkeep::{capacity, maintenance, rebalance, settings, stop_permit};
@@ -14,8 +14,7 @@ use std::sync::Arc;
 
 impl Handler for endpoints::get_settings {
     async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
-        let (catalog, observed) = gather::catalog(api.cluster.as_ref()).await;
-        Ok(settings::shown(&catalog, observed))
+        Ok(settings::shown(&facts_of_nodes(api.cluster.as_ref()).await))
     }
 }
 
@@ -24,8 +23,7 @@ impl Handler for endpoints::change_settings {
         let (cluster, cause) = (api.cluster.as_ref(), call.cause(&self.body.reason)?);
         let command = settings::change(&facts_of_nodes(cluster).await, &self.body)?;
         propose(&api, call.id, cause, command).await?;
-        let (catalog, observed) = gather::catalog(cluster).await;
-        Ok(settings::shown(&catalog, observed))
+        Ok(settings::shown(&facts_of_nodes(cluster).await))
     }
 }
 

@@ -11,12 +11,12 @@ use isthmus_api::{
     ReplicaMove, VerdictLevel,
 };
 use isthmus_catalog::{
-    Catalog, EvacuationJob, Intake, JobId, JobKind as Kind, JobOutcome, JobRecord, JobStage, Level,
-    Purpose, Refusal,
+    Catalog, DrillJob, EvacuationJob, Intake, JobId, JobKind as Kind, JobOutcome, JobRecord,
+    JobStage, Level, Purpose, Refusal,
 };
 use isthmus_control::Reports;
 use isthmus_control::jobs::evacuation::moves_left;
-use isthmus_control::jobs::{Runner, restore, survey::transfer};
+use isthmus_control::jobs::{Runner, drill, restore, survey::transfer};
 use isthmus_engine::VolumeId;
 
 /// Volumes that a reason names.
@@ -99,6 +99,7 @@ pub fn recorded(job: &JobRecord) -> (JobKind, JobState) {
             Purpose::Rebalance(_) => JobKind::Rebalance,
         },
         Kind::Flatten { .. } => JobKind::Flatten,
+        Kind::Drill(_) => JobKind::Drill,
         Kind::Repository(it) => backups::jobs::kind(it),
         Kind::Restore { .. } => JobKind::Restore,
     };
@@ -157,6 +158,7 @@ fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
         Kind::Export(_) => add_worker(reports, (id, record), &mut job),
         Kind::Evacuation(it) => add_evacuation(facts, reports, record, it, &mut job),
         Kind::Repository(it) => backups::jobs::add(facts, reports, (id, record), it, &mut job),
+        Kind::Drill(it) => add_drill(facts, reports, (id, record), it, &mut job),
         Kind::Flatten { volume } => add_flatten(facts, reports, *volume, &mut job),
         Kind::Restore { volumes, .. } => add_restore(facts, reports, record, volumes, &mut job),
     }
@@ -186,6 +188,32 @@ fn job(facts: &Facts, reports: &Reports, id: JobId, record: &JobRecord) -> Job {
         }
     }
     job
+}
+
+fn add_drill(
+    facts: &Facts,
+    reports: &Reports,
+    (id, record): (JobId, &JobRecord),
+    it: &DrillJob,
+    job: &mut Job,
+) {
+    match job.state {
+        JobState::Succeeded => job.summary = "all data was read and verified".to_owned(),
+        JobState::Failed => job.next = "domain-ctl get drills".to_owned(),
+        JobState::Cancelled => {}
+        JobState::Running | JobState::Blocked | JobState::Cancelling => {
+            let repository = it.target.repository().unwrap_or_default();
+            (job.reason, job.next) =
+                match drill::obstacle(&facts.whole_catalog, reports, (id, record), it) {
+                    Some(obstacle) => backups::jobs::words(facts, repository, obstacle),
+                    None if job.state == JobState::Blocked => (
+                        "it makes no progress".to_owned(),
+                        format!("domain-ctl cancel job {id}"),
+                    ),
+                    None => return,
+                };
+        }
+    }
 }
 
 fn add_evacuation(

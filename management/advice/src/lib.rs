@@ -15,6 +15,7 @@ pub mod descriptions;
 pub mod differences;
 pub mod domain_changes;
 pub mod domains;
+pub mod drills;
 pub mod evacuation;
 pub mod explain;
 pub mod facts;

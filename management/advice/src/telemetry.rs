@@ -68,6 +68,9 @@ pub struct NodeTelemetry {
     /// The ids of the keys with which it can decrypt stored secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secret_keys: Vec<u64>,
+    /// The failover policy in its configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover: Option<isthmus_api::FailoverPolicy>,
 }
 
 /// A worker's state in one job.

@@ -65,6 +65,7 @@ pub fn status(facts: &Facts) -> Status {
         protections: crate::far::view::protections(facts),
         capacity: crate::upkeep::capacity::list(facts).items,
         maintenance: crate::upkeep::maintenance::list(facts).items,
+        failover: crate::upkeep::settings::failover(facts),
         node_problems: causes::all(facts),
         nodes_silent: facts
             .catalog

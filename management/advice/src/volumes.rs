@@ -98,6 +98,7 @@ pub fn volume(facts: &Facts, id: VolumeId, record: &VolumeRecord) -> Volume {
         half_restored,
         newest_snapshot_ms: of_volume::newest_ms(&facts.whole_catalog, id),
         far_point: crate::far::view::far_point_with(&facts.whole_catalog, id),
+        proofs: crate::drills::proofs(&facts.catalog, id),
         newest_backup: crate::backups::view::newest(&facts.catalog, id),
         protection,
         standby,

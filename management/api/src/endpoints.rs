@@ -163,10 +163,18 @@ endpoints! {
     /// One page of the ranges that were written, zeroed or trimmed between two snapshots
     get_changed_blocks: Viewer GET "/v1/volumes/{name}/changed-blocks" (name: VOLUME) query(ChangedBlocksQuery)
         => ChangedBlocks [200 "OK"] or [409 "No replica can list the changes", 503 "No majority of kvdb's voters answers"];
+    /// A range of one volume in a snapshot
+    get_snapshot_data: Admin GET "/v1/snapshots/{name}/data" (name: SNAPSHOT) query(SnapshotDataQuery)
+        => VolumeData [200 "OK"] or [409 "No replica has good data for the range", 503 "No replica answers"];
+
+    /// Begins a job that reads all data of one copy of some volumes, and records the result
+    begin_drill: Operator POST "/v1/drills" body(BeginDrill) => ObservedJob [202 "The job"] or [404 "No such copy or volume"];
+    /// Records the result of a drill that a client has run
+    record_drill: Admin POST "/v1/drills/results" body(RecordDrill) => DrillRecorded [200 "Done"] or [404 "No such copy"];
 
     /// The schedules, with their due, finished, failed and missed runs
     list_schedules: Viewer GET "/v1/schedules" => ScheduleList [200 "OK"];
-    /// Creates a schedule of snapshots or backups
+    /// Creates a schedule of snapshots, backups or drills
     create_schedule: Operator POST "/v1/schedules" body(CreateSchedule) => ObservedSchedule [201 "Created"] or [404 "No such volume"];
     /// One schedule
     get_schedule: Viewer GET "/v1/schedules/{name}" (name: SCHEDULE) => ObservedSchedule [200 "OK"];
@@ -203,6 +211,12 @@ endpoints! {
     /// One part of a backup's files
     get_backup_files: Admin GET "/v1/repositories/{name}/files" (name: REPOSITORY) query(FilesQuery)
         => FilesPart [200 "OK"] or [409 "The files can't be read"];
+    /// The backup that a restore of one volume would use
+    choose_backup: Viewer GET "/v1/repositories/{name}/choice" (name: REPOSITORY) query(ChooseBackupQuery)
+        => ChosenBackup [200 "OK"] or [409 "The repository can't be listed, or the volume's name is ambiguous"];
+    /// A range of one volume in a backup; only the chunks that hold it are downloaded
+    get_backup_data: Admin GET "/v1/repositories/{name}/data" (name: REPOSITORY) query(BackupDataQuery)
+        => VolumeData [200 "OK"] or [409 "The range can't be read", 503 "The backup is still being opened, or the store does not answer"];
     /// Restores volumes from a backup
     restore_backup: Admin POST "/v1/repositories/{name}/restore" (name: REPOSITORY) body(RestoreBackup)
         => BackupRestoreBegun [202 "Started; the job shows the progress"] or [404 "No such repository, or no backup is eligible"];

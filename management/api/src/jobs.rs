@@ -34,6 +34,8 @@ pub enum JobKind {
     Rebuild,
     /// Moves replicas from fuller disks to emptier ones.
     Rebalance,
+    /// Reads all data of one copy of some volumes.
+    Drill,
 }
 
 /// The state of a job.
@@ -159,7 +161,7 @@ impl Job {
 
 impl JobKind {
     /// All kinds.
-    pub const ALL: [JobKind; 11] = [
+    pub const ALL: [JobKind; 12] = [
         JobKind::Evacuation,
         JobKind::Restore,
         JobKind::Flatten,
@@ -171,6 +173,7 @@ impl JobKind {
         JobKind::Export,
         JobKind::Rebuild,
         JobKind::Rebalance,
+        JobKind::Drill,
     ];
 }
 

@@ -44,6 +44,9 @@ pub struct SchedulePlan {
     /// The repository that a run backs up to. With this, the action is `backup`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repository: Option<String>,
+    /// The copy that a run drills. With this, the action is `drill`, and the default is every volume that has such a copy. Needs level 4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drill: Option<crate::DrillTarget>,
     /// A run is due at each multiple of this time since 1970. Give either this or `cron`.
     pub every_seconds: Option<u64>,
     /// A run is due when the zone's wall clock matches this minute, hour, day, month and weekday.
@@ -74,6 +77,8 @@ pub enum ScheduleAction {
     Snapshot,
     /// One backup of all its volumes, to `repository`.
     Backup,
+    /// One built-in drill of all its volumes.
+    Drill,
 }
 
 /// Retention rules. A snapshot is kept if any rule selects it. Without rules, the last 24 are kept.

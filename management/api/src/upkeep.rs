@@ -12,8 +12,49 @@ pub struct ClusterSettings {
     pub rebuild_after_seconds: u32,
     /// The most that a site may have provisioned, in percent of its disks; 0 for no limit.
     pub overcommit_limit_percent: u32,
+    /// Who deactivates a lost site; omitted while the node that decides it runs an older version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failover: Option<FailoverSettings>,
     /// When this was observed, and whether a majority confirmed it.
     pub observed: Observed,
+}
+
+/// Whether a lost site is deactivated without an operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FailoverPolicy {
+    /// Whether it is.
+    pub automatic: bool,
+    /// How long the site must be silent for that.
+    pub after_ms: u64,
+    /// Whether it is also activated again without an operator.
+    pub auto_activate: bool,
+}
+
+/// The failover policy that applies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct FailoverSettings {
+    /// The policy.
+    #[serde(flatten)]
+    pub policy: FailoverPolicy,
+    /// Whether it comes from the configuration of kvdb's leader, because the cluster has no such setting.
+    pub from_configuration: bool,
+    /// The nodes whose configuration has another policy, which would apply if one of them led.
+    pub differing_nodes: Vec<String>,
+}
+
+/// The values of the setting `failover`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum FailoverChoice {
+    /// An operator deactivates a lost site.
+    Manual,
+    /// The cluster does, if no volume would lose data.
+    Automatic,
+    /// Removes the setting, so that the nodes' configuration applies.
+    Configuration,
 }
 
 /// Changes the settings that are given.
@@ -25,6 +66,15 @@ pub struct ChangeSettings {
     pub rebuild_after_seconds: Option<u32>,
     /// From 10 to 100,000; 0 removes the limit.
     pub overcommit_limit_percent: Option<u32>,
+    /// Who deactivates a lost site. This and the next two need level 4, and override `[failover]` in the nodes' configuration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover: Option<FailoverChoice>,
+    /// How long a site must be silent before an automatic failover; from 3 to 3,600.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover_after_seconds: Option<u32>,
+    /// Whether a site that was deactivated automatically is also activated automatically.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auto_activate: Option<bool>,
     /// The reason to record in the audit trail; at most 512 bytes.
     pub reason: String,
 }

@@ -167,6 +167,9 @@ pub struct Volume {
     /// The receiver's newest point, if that is known to include this volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub far_point: Option<crate::FarPoint>,
+    /// The results of the drills of its copies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proofs: Vec<crate::Proof>,
     /// Its newest backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_backup: Option<crate::NewestBackup>,

@@ -3,8 +3,9 @@
 //! The leader's [`Runner`] proposes what the surveys ask for. Any node can make the same survey to show a job, so progress needs no
 //! commit. To add a kind, add its survey to [`Runner::survey`].
 //!
-//! Reading order: [`survey`], [`runner`], then the kinds: [`restore`], [`intake`], [`streams`], [`evacuation`], [`flatten`], [`repository`].
+//! Reading order: [`survey`], [`runner`], then the kinds: [`restore`], [`intake`], [`streams`], [`evacuation`], [`flatten`], [`repository`], [`drill`].
 
+pub mod drill;
 pub mod evacuation;
 pub mod flatten;
 pub mod intake;

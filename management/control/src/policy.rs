@@ -34,6 +34,9 @@ pub struct Policy {
 /// Carries the policy out.
 #[derive(Debug, Default)]
 pub struct Sites {
+    /// This node's configuration, which applies unless the catalog has a policy.
+    configured: Policy,
+    /// The policy that the timers were started under.
     policy: Policy,
     /// Whether an active site was silent at the last look: only then do replicas matter.
     is_one_silent: bool,
@@ -46,14 +49,27 @@ pub struct Sites {
 }
 
 impl Controller for Sites {
-    fn needs(&self, _: &Catalog) -> Option<Detail> {
-        self.policy.automatic.then_some(match self.is_one_silent {
-            true => Detail::Replicas,
-            false => Detail::Nodes,
-        })
+    fn needs(&self, catalog: &Catalog) -> Option<Detail> {
+        // One more look after a change to manual resets the timers.
+        (self.policy.automatic || self.policy_in(catalog).automatic).then_some(
+            match self.is_one_silent {
+                true => Detail::Replicas,
+                false => Detail::Nodes,
+            },
+        )
     }
 
     fn look(&mut self, view: &View<'_>) -> Findings {
+        let policy = self.policy_in(view.catalog);
+        if policy != self.policy {
+            *self = Sites {
+                policy,
+                ..Sites::new(self.configured)
+            };
+        }
+        if !policy.automatic {
+            return Findings::again_after(PERIOD);
+        }
         let has_replicas = std::mem::replace(&mut self.is_one_silent, is_one_silent(view));
         if self.is_one_silent && !has_replicas {
             return Findings::again_after(Duration::ZERO);
@@ -71,9 +87,18 @@ impl Sites {
     /// One that has seen nothing yet.
     pub fn new(policy: Policy) -> Sites {
         Sites {
+            configured: policy,
             policy,
             ..Sites::default()
         }
+    }
+
+    fn policy_in(&self, catalog: &Catalog) -> Policy {
+        (catalog.upkeep.failover).map_or(self.configured, |it| Policy {
+            automatic: it.is_automatic,
+            after: Duration::from_millis(it.after_ms),
+            auto_activate: it.auto_activate,
+        })
     }
 
     fn look_for_lost_domains(&mut self, view: &View<'_>, findings: &mut Findings) {

@@ -258,7 +258,7 @@ impl Timing {
     }
 }
 
-/// What happens when a site is lost. Use the same values on all nodes.
+/// What happens when a site is lost, unless `domain-ctl set cluster --failover` has set a policy. Use the same values on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Failover {

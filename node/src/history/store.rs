@@ -7,6 +7,8 @@ use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
 const FOLDER: &str = "history";
+/// Beside these, sled writes only its snapshots.
+const SLED_FILES: [&str; 3] = ["conf", "db", "blobs"];
 /// The files never grow past this, and are only written while the disk has this much free.
 const BYTES_MAX: u64 = 64 << 20;
 /// sled has no limit of its own, so the files are recreated at this size. The rest is for what one batch can add.
@@ -66,18 +68,32 @@ fn check_room(data_dir: &Path) -> Result<(), Failure> {
     }
 }
 
+/// The folder is erased whenever the files are recreated, so it must hold nothing but sled's.
+fn check_owner(folder: &Path) -> anyhow::Result<()> {
+    let name = folder.display();
+    let entries = match std::fs::read_dir(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        entries => entries.with_context(|| format!("{name} can't be used; move it away"))?,
+    };
+    for entry in entries {
+        let file = entry?.file_name().to_string_lossy().into_owned();
+        ensure!(
+            SLED_FILES.contains(&file.as_str()) || file.starts_with("snap."),
+            "{name} holds {file}, which is not the node's; move it away"
+        );
+    }
+    Ok(())
+}
+
 struct Store(sled::Db);
 
 impl Store {
     fn open(data_dir: &Path, recreates: bool) -> anyhow::Result<Store> {
         let folder = data_dir.join(FOLDER);
+        check_owner(&folder)?;
         if recreates || !folder.exists() {
             check_room(data_dir)?;
-            let removed = match folder.is_dir() {
-                true => std::fs::remove_dir_all(&folder),
-                false => std::fs::remove_file(&folder),
-            };
-            match removed {
+            match std::fs::remove_dir_all(&folder) {
                 Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
                 // Unlike sled, this does not bring back a data directory that is gone.
                 _ => std::fs::create_dir(&folder),

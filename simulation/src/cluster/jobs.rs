@@ -101,7 +101,7 @@ impl Simulation {
         let mut awaited = None;
         for (id, job) in catalog.jobs.running() {
             let needs_cancel = match &job.kind {
-                JobKind::Export(_) => false,
+                JobKind::Export(_) | JobKind::Drill(_) => false,
                 // Its node is back, so it must end by itself.
                 JobKind::Evacuation(it) if it.purpose.is_rebuild() => false,
                 JobKind::Evacuation(it)

@@ -137,6 +137,21 @@ fn damaged_files_are_recreated_while_the_node_serves() {
 }
 
 #[test]
+fn a_folder_with_other_files_is_never_erased() {
+    let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
+    let at_ms = outage(&mut cluster);
+    until_saved(&cluster, at_ms);
+    let notes = file(&cluster).with_file_name("notes.txt");
+    fs::write(&notes, "mine").unwrap();
+    let data_dir = notes.ancestors().nth(2).unwrap().to_str().unwrap();
+    let isthmusd = tests::binaries::isthmusd();
+    let arguments = ["history-store", data_dir, "--recreate"];
+    let said = tool::attempt(isthmusd.to_str().unwrap(), &arguments).stdout;
+    assert!(String::from_utf8_lossy(&said).contains("holds notes.txt"));
+    assert_eq!(fs::read_to_string(notes).unwrap(), "mine");
+}
+
+#[test]
 fn on_a_nearly_full_disk_the_files_stay_and_are_written_again_once_there_is_room() {
     let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
     let folder = cluster.folder().join("small");

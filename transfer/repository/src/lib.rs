@@ -8,7 +8,7 @@
 //! * Lists that grow with a volume or with the number of blobs are in files, not in memory.
 //!
 //! Reading order: `object`, `access`, `store`, `repository`, `creation`; the formats (`pack`, `index`, `tree`, `segments`, `snapshot`);
-//! `lock`, `heads`, `marks`, `receipts`, `orphans`, `roster`, `staging`; the operations (`listing`, `backup`, `restore`, `files`, `check`, `forget`, `prune`).
+//! `lock`, `heads`, `marks`, `receipts`, `orphans`, `roster`, `staging`; the operations (`listing`, `backup`, `restore`, `ranges`, `files`, `check`, `forget`, `prune`).
 
 mod access;
 mod backup;
@@ -32,6 +32,7 @@ mod orphans;
 mod pack;
 mod probe;
 mod prune;
+mod ranges;
 mod receipts;
 mod repository;
 mod reserve;
@@ -55,6 +56,7 @@ pub use meter::{DamageSeen, Meter};
 pub use object::{Object, ObjectStore, Part};
 pub use probe::{Sighting, sees_probe};
 pub use prune::PruneReport;
+pub use ranges::RangeReader;
 pub use repository::{LockOwner, ReleasedLocks, Repository};
 pub use restore::{RestoreRequest, Restorer};
 pub use snapshot::Backup;

@@ -27,7 +27,7 @@ use std::time::Duration;
 const BATCH_BYTES: u64 = 4 << 20;
 const BATCHES_MAX: usize = 4;
 /// How often a restore follows prunes that move its blobs.
-const RELOADS_MAX: usize = 20;
+pub(crate) const RELOADS_MAX: usize = 20;
 /// A store that takes no writes may be slow to say so.
 const LOCK_WITHIN: Duration = Duration::from_secs(5);
 
@@ -79,6 +79,32 @@ impl Repository {
             reloads: 0,
             announced: BTreeMap::new(),
         })
+    }
+
+    /// The chunks of one volume in a backup, and the index that has them. This takes no lock.
+    pub(crate) async fn chunks_of(
+        &self,
+        id: &str,
+        volume: &str,
+    ) -> Result<(Chunks, Arc<Index>), Error> {
+        let meter = Meter::new(None);
+        let stored = self.find_stored(id).await?;
+        let volumes = &stored.manifest.backup.volumes;
+        let number = volumes.iter().position(|it| it.name == volume);
+        let number = number
+            .ok_or_else(|| Error::Invalid(format!("backup {id:.8} has no volume {volume:.100}")))?;
+        let mut restorer = Restorer {
+            repository: self,
+            meter: &meter,
+            lock: None,
+            stored,
+            index: Index::load(self, &meter).await?,
+            root: None,
+            reloads: 0,
+            announced: BTreeMap::new(),
+        };
+        let chunks = restorer.chunks(number).await?;
+        Ok((chunks, restorer.index))
     }
 }
 

@@ -3,9 +3,10 @@
 //! A task can be dropped at any point, and the next worker resumes from what is in the repository and the catalog.
 //!
 //! Reading order: [`job`], `attempt` (retries and reports), `outage`, then the work: `writing` (paced by `yielding`), `keep_rules`, `upkeep`,
-//! `narrowing`, `restoring`.
+//! `narrowing`, `restoring`, `drilling`.
 
 mod attempt;
+mod drilling;
 pub mod job;
 mod keep_rules;
 mod narrowing;

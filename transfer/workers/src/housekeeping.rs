@@ -26,6 +26,7 @@ pub async fn run(own: &Arc<Node>) {
             peers::key(own, record.pairing.token.key).await;
         }
         locks.follow(own, &catalog);
+        own.open_backups.close_idle();
         let ids = repository_ids(&catalog);
         if cached
             .replace(ids.clone())

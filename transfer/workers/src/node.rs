@@ -1,6 +1,7 @@
 //! The state that all workers of one node share.
 
 use crate::mailbox::Mailbox;
+use crate::open_backups::OpenBackups;
 use crate::seams::Https;
 use crate::seams::{Kvdb, Machine, PeerLink, Pool, Seams, Sessions, Volumes};
 use crate::transfer_reports::Transfers;
@@ -46,6 +47,8 @@ pub struct Node {
     pub(crate) transfer_calls: Semaphore,
     /// Opening a repository takes tens of megabytes for a moment, and anyone who may read can cause it.
     pub(crate) repository_calls: Arc<Semaphore>,
+    /// The backups that clients read in ranges.
+    pub(crate) open_backups: OpenBackups,
     /// For each restore that can't use its store: how far it had got when that began here, and when.
     pub(crate) outages: Mutex<BTreeMap<JobId, (u64, Instant)>>,
 }
@@ -79,6 +82,7 @@ impl Node {
             link: seams.link,
             peers: Mutex::default(),
             relays: Mutex::default(),
+            open_backups: OpenBackups::default(),
             outages: Mutex::default(),
             mailboxes: Mutex::default(),
             callbacks: Arc::new(Semaphore::new(64)),

@@ -3,8 +3,8 @@
 //! Invariant: a job's task runs only while this node's catalog names the node as its worker, under the task's fencing number.
 
 use crate::node::Node;
-use crate::seams::Observer;
-use crate::{backups, far, housekeeping};
+use crate::seams::{Observer, Pool};
+use crate::{backups, drills, far, housekeeping};
 use isthmus_catalog::{Catalog, JobId, JobStage};
 use isthmus_engine::NodeId;
 use isthmus_mutation::Mutation;
@@ -23,6 +23,8 @@ enum Duty {
     Receive((JobId, u64)),
     /// Works on a job in a repository.
     Repository((JobId, u64)),
+    /// Drills a site or a far copy.
+    Drill((JobId, u64)),
 }
 
 /// Runs until it is dropped, which ends all tasks. A node goes on serving when its kvdb has stopped, and other nodes then get the tasks.
@@ -55,6 +57,9 @@ fn duties(catalog: &Catalog, me: NodeId) -> Vec<Duty> {
         if job.protection().is_some() {
             return (job.stage == JobStage::Writing).then_some(Duty::Receive((id, job.fence)));
         }
+        if job.drill().is_some() && job.repository().is_none() {
+            return Some(Duty::Drill((id, job.fence)));
+        }
         let is_undone = job.cancelled_by.is_some()
             || (job.intake()).is_some_and(|it| it.failure.is_some() || it.is_finished);
         (job.repository().is_some() && !is_undone).then_some(Duty::Repository((id, job.fence)))
@@ -86,6 +91,11 @@ fn start(
             })
         }
         Duty::Receive(job) => far::receiving::start(own, observer, *job),
+        Duty::Drill(job) => {
+            let drill = catalog.jobs.get(job.0)?.drill()?;
+            let work = || drills::run(Arc::clone(own), *job, drill.clone());
+            (own.spawn(Pool::Jobs, work())).unwrap_or_else(|_| spawn(work()))
+        }
         Duty::Repository((id, _)) => backups::job::start(own, *id, catalog.jobs.get(*id)?),
     })
 }

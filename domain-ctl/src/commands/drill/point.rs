@@ -6,8 +6,8 @@ use crate::client::Client;
 use crate::commands::{labels, snapshots};
 use crate::failure::Failure;
 use isthmus_api::{
-    ApiError, CreateSnapshot, ObservedSnapshot, Snapshot, SnapshotState, Volume, VolumeList,
-    VolumeQuery, endpoints,
+    ApiError, CopyKind, CreateSnapshot, ObservedSnapshot, Snapshot, SnapshotState, Volume,
+    VolumeList, VolumeQuery, endpoints,
 };
 
 /// The volumes, and the snapshot if there is one. Nothing was changed yet.
@@ -47,15 +47,12 @@ pub fn choose(client: &Client, wanted: &Drill, snapshot: Option<&str>) -> Result
     let named = snapshot.map(|name| ready(client, name));
     let named = named.transpose()?;
     let mut volumes = items;
-    volumes.retain(
-        |volume| match (&*wanted.volume, &*wanted.selector, &named) {
-            ([], [], Some(snapshot)) => covers(snapshot, volume),
-            ([], selector, _) => {
-                labels::selects(selector, &volume.labels) && Run::of(volume).is_none()
-            }
-            (names, ..) => names.contains(&volume.name),
-        },
-    );
+    let selectors = Vec::from_iter(wanted.selector.iter().filter_map(|it| it.parse().ok()));
+    volumes.retain(|volume| match (&*wanted.volume, &*selectors, &named) {
+        ([], [], Some(snapshot)) => covers(snapshot, volume),
+        ([], selector, _) => labels::selects(selector, &volume.labels) && Run::of(volume).is_none(),
+        (names, ..) => names.contains(&volume.name),
+    });
     if volumes.is_empty() {
         let error = "there is no such volume to drill".to_owned();
         return Err(refused(error, "see domain-ctl get volumes"));
@@ -114,13 +111,18 @@ fn ready(client: &Client, name: &str) -> Result<Snapshot, Failure> {
     ))
 }
 
-/// Another drill's may go at any moment.
+/// Another drill's may go at any moment, also a scheduled one's. One from before a site's failed drill could not clear that failure.
 fn newest(client: &Client, volumes: &[Volume]) -> Result<Option<Snapshot>, Failure> {
     let request = endpoints::list_snapshots(&VolumeQuery::new(Some(&volumes[0].name)));
     let mut all = client.call(&request)?.items.into_iter();
+    let proofs = volumes.iter().flat_map(|it| &it.proofs);
+    let of_sites = proofs.filter(|it| it.copy.kind == CopyKind::Site);
+    let failed_ms = of_sites.filter_map(|it| it.failed_ms).max();
     Ok(all.rfind(|snapshot| {
         snapshot.state == SnapshotState::Ready
+            && Some(snapshot.created_ms) > failed_ms
             && Run::named(&snapshot.name).is_none()
+            && !snapshot.name.starts_with("drill-job-")
             && volumes.iter().all(|volume| covers(snapshot, volume))
     }))
 }

@@ -1,9 +1,9 @@
 //! One run of a drill. Its name begins the names of all that it makes, and says which process of which machine made them: so the next drill can
 //! tell what a killed one has left from what a running one uses.
 
+use crate::commands::process::Process;
 use isthmus_api::Volume;
 use std::fmt;
-use std::fs;
 
 /// The label of a drill's clones. Its value is the run's name.
 pub const LABEL: &str = "isthmus.dev/drill";
@@ -11,27 +11,12 @@ const NAME_BYTES_MAX: usize = 63;
 
 /// `drill-mMACHINE-pPROCESS`. The letters keep it apart from names that people give, such as `drill-20261226-1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Run {
-    machine: u32,
-    process: u32,
-}
+pub struct Run(Process);
 
 impl Run {
     /// That of this process.
     pub fn this() -> Run {
-        // Containers may share a host name, but not their process ids.
-        let processes = fs::read_link("/proc/self/ns/pid").unwrap_or_default();
-        let parts = [
-            fs::read("/etc/machine-id").unwrap_or_default(),
-            fs::read("/proc/sys/kernel/hostname").unwrap_or_default(),
-            processes.into_os_string().into_encoded_bytes(),
-        ];
-        // FNV-1a: every version must get the same number.
-        let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
-        Run {
-            machine: parts.iter().flatten().fold(0x811c_9dc5, mix),
-            process: std::process::id(),
-        }
+        Run(Process::this())
     }
 
     /// The run that took a snapshot of this name.
@@ -51,12 +36,7 @@ impl Run {
 
     /// The run whose name begins this one.
     pub fn leading(name: &str) -> Option<Run> {
-        let mut parts = name.strip_prefix("drill-m")?.split(['-', '.']);
-        let run = Run {
-            machine: u32::from_str_radix(parts.next()?, 16).ok()?,
-            process: parts.next()?.strip_prefix('p')?.parse().ok()?,
-        };
-        name.starts_with(&run.to_string()).then_some(run)
+        Process::leading(name.strip_prefix("drill-")?).map(Run)
     }
 
     /// The name of its clone of a volume.
@@ -68,26 +48,18 @@ impl Run {
 
     /// Whether both ran on one machine.
     pub fn is_beside(self, other: Run) -> bool {
-        self.machine == other.machine
+        self.0.is_beside(other.0)
     }
 
     /// Whether its process, which is of this machine, may still run.
     pub fn lives(self) -> bool {
-        match fs::read_to_string(format!("/proc/{}/stat", self.process)) {
-            Ok(status) => !status.contains(") Z "),
-            // Other users' processes may be hidden.
-            Err(_) => i32::try_from(self.process).is_ok_and(|process| {
-                // SAFETY: signal 0 is not sent.
-                let outcome = unsafe { libc::kill(process, 0) };
-                outcome == 0 || std::io::Error::last_os_error().raw_os_error() == Some(libc::EPERM)
-            }),
-        }
+        self.0.lives()
     }
 }
 
 impl fmt::Display for Run {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "drill-m{:08x}-p{}", self.machine, self.process)
+        write!(out, "drill-{}", self.0)
     }
 }
 

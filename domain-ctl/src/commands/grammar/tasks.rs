@@ -14,7 +14,7 @@ const TASKS: [(&str, &str); 10] = [
     ),
     (
         "Keep and restore snapshots and backups",
-        "backup restore hold release check prune take-over export import",
+        "backup restore mount unmount hold release check prune take-over export import",
     ),
     (
         "Fail over between the two sites",

@@ -1,6 +1,6 @@
 //! A protection in words: its row in the table, and its description.
 
-use crate::commands::{listing, peers, schedules};
+use crate::commands::{listing, peers};
 use crate::{table, timestamp};
 use isthmus_api::{
     FarTransfer, FinishedTransfer, Protection, ProtectionPlan, ProtectionRole, size,
@@ -66,7 +66,8 @@ pub fn description(protection: &Protection, now_ms: u64) -> String {
         ("Keeps", keeps),
         (
             "RPO target",
-            plan.rpo_target_seconds.map(schedules::interval),
+            plan.rpo_target_seconds
+                .map(isthmus_notation::duration::interval),
         ),
         ("State", Some(state(protection, now_ms))),
         (
@@ -189,7 +190,7 @@ fn peer(protection: &Protection) -> String {
 
 fn when(plan: &ProtectionPlan) -> String {
     match plan.every_seconds {
-        Some(seconds) => format!("every {}", schedules::interval(seconds)),
+        Some(seconds) => format!("every {}", isthmus_notation::duration::interval(seconds)),
         None => plan.cron.clone().unwrap_or_default(),
     }
 }

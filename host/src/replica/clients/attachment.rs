@@ -380,6 +380,13 @@ impl<R> Replica<R> {
                     node(primary.node)
                 ));
             }
+            if is_missed {
+                return Some(format!(
+                    "volume {} is attached: its primary is {} in {site}, which does not answer. If {site} is lost, `domain-ctl deactivate clusterdomain {site}` lets this site take over",
+                    record.name,
+                    node(primary.node)
+                ));
+            }
             return Some(format!(
                 "volume {} is attached: its primary is {} in {site}. Disconnect its clients there first; if {site} is lost, `domain-ctl deactivate clusterdomain {site}` lets this site take over",
                 record.name,

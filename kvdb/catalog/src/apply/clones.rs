@@ -74,8 +74,10 @@ impl Catalog {
             ..VolumeRecord::default()
         };
         let id = self.add_volume(volume, at_ms)?;
-        let mut what =
-            format!("created volume {name} ({id}) of {bytes} bytes as a clone of {from}");
+        let mut what = format!(
+            "created volume {name} ({id}) of {} as a clone of {from}",
+            self.size_in_words(bytes)
+        );
         self.purge_excess(&mut what, Catalog::DELETED_MAX);
         Ok(Outcome::Audited(Answer::Volume(id), what))
     }

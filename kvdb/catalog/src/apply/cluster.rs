@@ -151,7 +151,7 @@ impl Catalog {
             |(other, node): (NodeId, &NodeRecord)| other != id && node.incarnation.is_some();
         if !record.is_diskless && !self.nodes_with_store(domain).any(stays) {
             return Err(Refusal::Invalid(format!(
-                "node {} is the last one with a store that has registered in its domain: start the one that replaces it first",
+                "node {} is the only data node or witness that has ever run in its site: add and start its replacement first",
                 record.name
             )));
         }

@@ -27,9 +27,9 @@ impl Catalog {
         at_ms: u64,
     ) -> Result<Outcome, Refusal> {
         let mut what = format!(
-            "deleted volume {} ({id}); it can be undeleted for {} s",
+            "deleted volume {} ({id}); it can be undeleted for {}",
             self.check_unused(id, idle)?.name,
-            keep_ms / 1000
+            self.time_in_words(keep_ms / 1000)
         );
         self.purge_excess(&mut what, Catalog::DELETED_MAX - 1);
         self.mark_deleted(id, at_ms, keep_ms);

@@ -75,11 +75,13 @@ impl Catalog {
         self.held_snapshots(volume).next().is_some()
     }
 
-    /// Whether a hold or a restore keeps the snapshot from being deleted.
+    /// Whether a hold, a restore or a drill keeps the snapshot from being deleted.
     #[must_use]
     pub fn is_snapshot_needed(&self, id: SnapshotId) -> bool {
         let is_held = (self.snapshots.get(&id)).is_some_and(|it| !it.holds.is_empty());
-        (is_held && !Mutation::PruneHeldSnapshots.is_on()) || self.restored_with(id).is_some()
+        (is_held && !Mutation::PruneHeldSnapshots.is_on())
+            || self.restored_with(id).is_some()
+            || self.is_drilled(id)
     }
 
     pub(crate) fn hold_count(&self) -> usize {

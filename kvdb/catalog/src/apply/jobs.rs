@@ -5,9 +5,10 @@
 //!              │  ▲ Advance
 //!              └─ Cancel ──▶ undoing ── End ──▶ cancelled or failed
 //! ```
-//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `exports`, `flattening`, `restores`, `intakes`, `repositories` and `backups`.
+//! Other commands can end a job too: [`Catalog::follow_jobs`] runs after each change. The kinds are in `evacuations`, `exports`, `flattening`, `restores`, `intakes`, `repositories`, `backups` and `drills`.
 
 mod backups;
+mod drills;
 mod evacuations;
 mod exports;
 mod flattening;
@@ -152,6 +153,7 @@ impl Catalog {
                     is_forced.then(|| JobOutcome::Failed("a generation was forced".to_owned()))
                 }
                 JobKind::Evacuation(it) => self.follow_evacuation(id, &job, it, is_forced),
+                JobKind::Drill(it) => self.drill_outcome(it, is_forced),
                 JobKind::Flatten { volume } => self.flatten_outcome(*volume, is_forced),
                 JobKind::Restore {
                     intake: Some(_), ..
@@ -238,6 +240,7 @@ impl Catalog {
         let news = match (job.blocked_since_ms.is_some(), is_blocked) {
             (false, true) => Some("is blocked".to_owned()),
             (true, false) => Some(format!("continues: {stage}")),
+            _ if job.drill().is_some() => None,
             _ if job.repository_job().is_some() || job.protection().is_some() => None,
             _ => (job.stage != stage).then(|| format!("is now {stage}")),
         };
@@ -272,7 +275,7 @@ impl Catalog {
                 let why = format!("job {id} ends only with its volume's restore");
                 return Err(Refusal::Invalid(why));
             }
-            (JobKind::Repository(_), _) => {
+            (JobKind::Repository(_) | JobKind::Drill(_), _) => {
                 return Err(Refusal::Invalid(format!("job {id} is ended by its worker")));
             }
             (JobKind::Export(_), why) => why.map_or(JobOutcome::Succeeded, |it| {
@@ -314,7 +317,7 @@ impl Catalog {
             JobKind::Restore {
                 intake: Some(_), ..
             } => self.cancel_intake(id, cause.at_ms),
-            JobKind::Flatten { .. } | JobKind::Repository(_) => true,
+            JobKind::Flatten { .. } | JobKind::Repository(_) | JobKind::Drill(_) => true,
             JobKind::Restore { .. } => self.cancel_restore(&job.clone()),
         };
         self.jobs.edit(id, |job| {
@@ -349,6 +352,7 @@ impl Catalog {
         });
         self.jobs.retire(id);
         self.end_backup(&mut what, id);
+        self.end_drill(id);
         self.note_upkeep(id);
         what
     }

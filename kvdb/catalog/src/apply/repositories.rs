@@ -169,7 +169,10 @@ impl Catalog {
     fn delete_repository(&mut self, name: &str, at_ms: u64) -> Result<Outcome, Refusal> {
         let url = &self.repository(name)?.settings.url;
         let mut schedules = self.schedules.iter();
-        if let Some((schedule, _)) = schedules.find(|(_, it)| it.plan.repository() == Some(name)) {
+        let drilled = crate::DrillTarget::Repository(name.to_owned());
+        if let Some((schedule, _)) = schedules
+            .find(|(_, it)| it.plan.repository() == Some(name) || it.plan.drill() == Some(&drilled))
+        {
             return Err(Refusal::Conflict(format!(
                 "schedule {schedule} uses repository {name}: run domain-ctl delete schedule {schedule} first"
             )));
@@ -186,6 +189,7 @@ impl Catalog {
         let bases = volumes.filter_map(|it| it.base).collect();
         self.cancel_automatic_checks(name, at_ms);
         self.repositories.remove(name);
+        self.forget_proofs(&drilled);
         self.release_backup_snapshots(&mut what, bases);
         Ok(Outcome::Audited(Answer::Done, what))
     }

@@ -6,8 +6,8 @@ use crate::answer::{Answer, Refusal};
 use crate::command::{Cause, DueRun};
 use crate::level::Level;
 use crate::record::{
-    BackupTask, Catalog, Pace, Run, RunState, SchedulePlan, ScheduleRecord, SnapshotRecord,
-    Subjects,
+    BackupTask, Catalog, Pace, Run, RunState, ScheduleAction, SchedulePlan, ScheduleRecord,
+    SnapshotRecord, Subjects,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -31,6 +31,9 @@ impl Catalog {
         plan.check()?;
         if let Some(repository) = plan.repository() {
             self.repository(repository)?;
+        }
+        if let Some(target) = plan.drill() {
+            self.check_drill_target(target)?;
         }
         let (verb, mut record) = match self.schedules.get(name) {
             Some(_) if !replaces => return Err(Refusal::ScheduleExists(name.to_owned())),
@@ -56,13 +59,17 @@ impl Catalog {
         (record.plan, record.space_bytes_max) = (plan.clone(), space_bytes_max);
         record.bytes_per_second_max = rate_max;
         self.schedules.insert(name.to_owned(), record);
-        let mut what = format!("{verb} schedule {name}: {}", plan.words());
-        what.extend(space_bytes_max.map(|bytes| format!(", within {bytes} bytes")));
+        let mut what = format!("{verb} schedule {name}: {}", plan.words(self));
+        what.extend(space_bytes_max.map(|bytes| format!(", within {}", self.size_in_words(bytes))));
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
     pub(super) fn delete_schedule(&mut self, name: &str) -> Result<Outcome, Refusal> {
-        self.schedule(name)?;
+        let rest = match self.schedule(name)?.plan.action {
+            ScheduleAction::Backup { .. } if self.level >= Level::FOURTH => "; its backups stay",
+            ScheduleAction::Drill(_) => "",
+            _ => "; its snapshots stay",
+        };
         self.schedules.remove(name);
         self.disown_points_of(name);
         // Or a later schedule of that name would delete them by its rules.
@@ -72,7 +79,7 @@ impl Catalog {
                 record.schedule = None;
             }
         }
-        let what = format!("deleted schedule {name}; its snapshots stay");
+        let what = format!("deleted schedule {name}{rest}");
         Ok(Outcome::Audited(Answer::Done, what))
     }
 
@@ -143,6 +150,15 @@ impl Catalog {
         volumes: &BTreeSet<VolumeId>,
         at_ms: u64,
     ) -> Result<(String, RunState), Refusal> {
+        let cause = Cause {
+            who: format!("schedule {schedule}"),
+            why: String::new(),
+            at_ms,
+        };
+        if let Some(target) = record.plan.drill() {
+            self.begin_drill(target, volumes, Some((schedule, run)), &cause)?;
+            return Ok((run.to_owned(), RunState::Running));
+        }
         let point = self.point_of_copies(volumes);
         let name = point.map(|it| self.snapshot_name(it.snapshot));
         let Some(repository) = record.plan.repository() else {
@@ -152,11 +168,6 @@ impl Catalog {
             }
             self.begin_snapshot(run, &others, Taker::Schedule(schedule), at_ms)?;
             return Ok((run.to_owned(), RunState::Running));
-        };
-        let cause = Cause {
-            who: format!("schedule {schedule}"),
-            why: String::new(),
-            at_ms,
         };
         let mut parts = self.split_by_point(volumes);
         if parts.is_empty() {
@@ -239,16 +250,18 @@ impl Catalog {
         }
     }
 
-    /// Whether the run's snapshot or backup is still being made. Version 0.3 could restore a catalog with a run that has neither.
+    /// Whether the run's snapshot, backup or drill is still under way. Version 0.3 could restore a catalog with a run that has neither.
     #[must_use]
     pub fn is_under_way(&self, run: &Run) -> bool {
         let mut backups = (self.jobs.running()).filter_map(|(_, it)| it.repository_job()?.backup());
+        let mut drills = (self.jobs.running()).filter_map(|(_, it)| it.drill()?.run.as_ref());
         run.state == RunState::Running
             && (self
                 .snapshots
                 .named(&run.name)
                 .is_some_and(|(_, it)| it.is_cutting())
                 || backups.any(|it| it.snapshot_name == run.name)
+                || drills.any(|(_, name)| *name == run.name)
                 || Mutation::WaitForSavedRun.is_on())
     }
 
@@ -393,7 +406,7 @@ impl SchedulePlan {
             )));
         }
         let keep = self.keep();
-        if !(1..=Catalog::KEPT_MAX).contains(&keep.total()) {
+        if self.drill().is_none() && !(1..=Catalog::KEPT_MAX).contains(&keep.total()) {
             return Err(Refusal::Invalid(format!(
                 "a schedule's keep rules must retain 1 to {} snapshots in total, not {}",
                 Catalog::KEPT_MAX,
@@ -403,23 +416,27 @@ impl SchedulePlan {
         Ok(())
     }
 
-    fn words(&self) -> String {
+    fn words(&self, catalog: &Catalog) -> String {
         let pace = match &self.pace {
-            Pace::Every { seconds } => format!("every {seconds} s"),
+            Pace::Every { seconds } => {
+                format!("every {}", catalog.time_in_words((*seconds).into()))
+            }
             Pace::Cron(expression) => format!("at {expression:?}"),
         };
         let subjects = match &self.subjects {
             Subjects::Named(names) => Vec::from_iter(names.iter().map(String::as_str)).join(", "),
+            Subjects::Selected(selector) if selector.is_empty() => "all volumes".to_owned(),
             Subjects::Selected(selector) => format!("the volumes with {selector}"),
         };
-        let keep = self.keep();
+        let (zone, keep) = (&self.time_zone, catalog.keep_in_words(self.keep()));
+        if let Some(target) = self.drill() {
+            let target = catalog.drill_target_in_words(target);
+            return format!("{pace} ({zone}), a drill of {target} for {subjects}");
+        }
         let result = match self.repository() {
             Some(repository) => format!("a backup to {repository}"),
             None => "a snapshot".to_owned(),
         };
-        format!(
-            "{pace} ({}), keeping the last {}, {} hourly, {} daily, {} weekly and {} monthly, {result} of {subjects}",
-            self.time_zone, keep.last, keep.hourly, keep.daily, keep.weekly, keep.monthly
-        )
+        format!("{pace} ({zone}), keeping {keep}, {result} of {subjects}")
     }
 }

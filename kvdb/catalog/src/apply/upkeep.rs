@@ -3,7 +3,7 @@
 use super::Outcome;
 use crate::answer::{Answer, Refusal};
 use crate::command::{Cause, UpkeepCommand};
-use crate::record::{Catalog, Purpose};
+use crate::record::{Catalog, FailoverPolicy, Purpose};
 use isthmus_engine::{NodeId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,8 +37,17 @@ impl Catalog {
                 rebuild_after_seconds,
                 overcommit_percent_max,
                 disk_bytes,
+            }
+            | UpkeepCommand::ConfigureWithFailover {
+                rebuild_after_seconds,
+                overcommit_percent_max,
+                disk_bytes,
+                ..
             } => {
-                let news = self.configure(*rebuild_after_seconds, *overcommit_percent_max);
+                let mut news = self.configure(*rebuild_after_seconds, *overcommit_percent_max);
+                if let UpkeepCommand::ConfigureWithFailover { failover, .. } = command {
+                    news.extend(self.set_failover_policy(*failover));
+                }
                 if !news.is_empty() {
                     self.note_disks(disk_bytes);
                 }
@@ -92,29 +101,50 @@ impl Catalog {
     /// Returns the changes, in words.
     fn configure(&mut self, seconds: Option<u32>, percent: Option<u32>) -> Vec<String> {
         let mut news = Vec::new();
-        for (setting, wanted, name, unit) in [
+        let time = self.time_in_words(seconds.unwrap_or(0).into());
+        for (setting, wanted, name, words) in [
             (
                 &mut self.upkeep.rebuild_after_seconds,
                 seconds,
                 "rebuild_after",
-                "s",
+                time,
             ),
             (
                 &mut self.upkeep.overcommit_percent_max,
                 percent,
                 "overcommit_limit",
-                "%",
+                format!("{} %", percent.unwrap_or(0)),
             ),
         ] {
             if let Some(value) = wanted.filter(|it| *it != setting.unwrap_or(0)) {
                 *setting = (value > 0).then_some(value);
                 news.push(match value {
                     0 => format!("turned {name} off"),
-                    _ => format!("set {name} to {value} {unit}"),
+                    _ => format!("set {name} to {words}"),
                 });
             }
         }
         news
+    }
+
+    /// Returns the change, in words.
+    fn set_failover_policy(&mut self, policy: Option<FailoverPolicy>) -> Option<String> {
+        if std::mem::replace(&mut self.upkeep.failover, policy) == policy {
+            return None;
+        }
+        Some(match policy {
+            None => "left the failover policy to the nodes' configuration".to_owned(),
+            Some(it) if !it.is_automatic => "set the failover policy to manual".to_owned(),
+            Some(it) => format!(
+                "set the failover policy to automatic after {}, with {} activation",
+                self.time_in_words(it.after_ms / 1000),
+                if it.auto_activate {
+                    "automatic"
+                } else {
+                    "manual"
+                }
+            ),
+        })
     }
 
     pub(super) fn begin_maintenance(
@@ -127,13 +157,13 @@ impl Catalog {
         if let Some(node) = nodes.iter().find(|it| !self.nodes.contains_key(it)) {
             return Err(Refusal::UnknownNode(*node));
         }
-        let seconds = until_ms.saturating_sub(cause.at_ms) / 1000;
+        let time = self.time_in_words(until_ms.saturating_sub(cause.at_ms) / 1000);
         let mut news = Vec::new();
         for node in nodes {
             self.upkeep.maintenance.insert(*node, until_ms);
             self.stop_permits.remove(node);
             news.push(format!(
-                "node {} is in maintenance for {seconds} s",
+                "node {} is in maintenance for {time}",
                 self.node_name(*node)
             ));
             news.extend(self.stop_rebuild(*node, cause));

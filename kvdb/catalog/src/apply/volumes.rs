@@ -49,7 +49,10 @@ impl Catalog {
             ..VolumeRecord::default()
         };
         let id = self.add_volume(volume, at_ms)?;
-        let mut what = format!("created volume {name} ({id}) of {bytes} bytes");
+        let mut what = format!(
+            "created volume {name} ({id}) of {}",
+            self.size_in_words(bytes)
+        );
         self.purge_excess(&mut what, Catalog::DELETED_MAX);
         Ok(Outcome::Audited(Answer::Volume(id), what))
     }
@@ -134,12 +137,11 @@ impl Catalog {
             return Ok(Outcome::Unchanged(Answer::Done));
         }
         self.check_provisioning(volume.lasting_replicas(), bytes - volume.bytes)?;
-        let volume = self.volume_mut(id)?;
-        let what = format!(
-            "expanded volume {} from {} to {bytes} bytes",
-            volume.name, volume.bytes
-        );
-        volume.bytes = bytes;
+        // Version 0.3 names the unit once.
+        let (from, to) = (self.size_in_words(volume.bytes), self.size_in_words(bytes));
+        let from = from.trim_end_matches(" bytes");
+        let what = format!("expanded volume {} from {from} to {to}", volume.name);
+        self.volume_mut(id)?.bytes = bytes;
         Ok(Outcome::Audited(Answer::Done, what))
     }
 

@@ -34,6 +34,10 @@ impl Catalog {
                         && self.jobs.flatten_of(*volume).map(|it| it.0) == Some(id),
                     "a flatten job is the only one of a clone",
                 ),
+                JobKind::Drill(it) => rule(
+                    (it.target.repository()).is_none_or(|it| self.repositories.contains_key(it)),
+                    "its repository exists",
+                ),
                 JobKind::Repository(it) => {
                     let is_known = self.repositories.contains_key(&it.repository);
                     rule(is_known, "its repository exists");

@@ -98,6 +98,8 @@ struct FourthLevel {
     stop_permits: BTreeMap<NodeId, u64>,
     join_tokens: BTreeMap<crate::Fingerprint, crate::JoinRights>,
     join_attempts: BTreeMap<NodeId, crate::Fingerprint>,
+    proofs: BTreeMap<VolumeId, BTreeMap<crate::DrillTarget, crate::Proof>>,
+    failover_policy: Option<crate::FailoverPolicy>,
 }
 
 impl FourthLevel {
@@ -107,6 +109,10 @@ impl FourthLevel {
             stop_permits: catalog.stop_permits.clone(),
             join_tokens: catalog.joining.tokens.clone(),
             join_attempts: catalog.joining.attempts.clone(),
+            proofs: column(volumes, |it| {
+                (!it.proofs.is_empty()).then(|| it.proofs.clone())
+            }),
+            failover_policy: catalog.upkeep.failover,
             suspensions: column(volumes, |it| it.suspended_for),
             acknowledged_losses: column(volumes, |it| it.is_loss_acknowledged.then_some(())),
             published_revisions: column(volumes, |it| it.published_revision),
@@ -295,6 +301,7 @@ impl Additions {
         catalog.jobs = Jobs::of(self.third.jobs, self.third.last_job);
         catalog.repositories = self.third.repositories.into_iter().collect();
         catalog.upkeep = self.third.upkeep.unwrap_or_default();
+        catalog.upkeep.failover = self.fourth.failover_policy;
         catalog.unprotected = self.fourth.unprotected.into();
         catalog.stop_permits = self.fourth.stop_permits;
         catalog.joining = crate::Joining {
@@ -347,6 +354,7 @@ impl Additions {
             volume.is_loss_acknowledged = self.fourth.acknowledged_losses.contains_key(id);
             volume.published_revision = self.fourth.published_revisions.remove(id);
             volume.identity = self.fourth.identities.remove(id);
+            volume.proofs = self.fourth.proofs.remove(id).unwrap_or_default();
             volume.restored_from = self.fourth.restored_from.remove(id);
             volume.ownership = self.fourth.ownerships.remove(id).unwrap_or_default();
             volume.unprotected_total = self

@@ -26,6 +26,11 @@ impl Command {
     pub fn level(&self) -> Level {
         match self {
             // A released form, with a value that released versions can't decode.
+            Schedule(Sc::Create { plan, .. } | Sc::Prune { plan, .. })
+                if plan.drill().is_some() =>
+            {
+                Level::FOURTH
+            }
             Schedule(
                 Sc::Create {
                     plan,
@@ -42,6 +47,10 @@ impl Command {
                 | J::Received {
                     step: crate::IntakeStep::FinishFrom { .. },
                     ..
+                }
+                | J::Advance {
+                    stage: JobStage::Reading,
+                    ..
                 },
             ) => Level::FOURTH,
             Command::Upkeep(command)
@@ -52,6 +61,7 @@ impl Command {
                         | U::AcknowledgeLosses(_)
                         | U::PermitStop { .. }
                         | U::ExtendStopPermit(..)
+                        | U::ConfigureWithFailover { .. }
                 ) =>
             {
                 Level::FOURTH
@@ -349,6 +359,7 @@ forms! {
         CreateLimitedSchedule(name: String, plan: Box<SchedulePlan>, replaces: bool, space_bytes_max: Option<u64>, rate: u64)
             = [Schedule(Sc::Create { name, plan, replaces, space_bytes_max, bytes_per_second_max: Some(rate) })];
         AboutJoining(command: Box<crate::JoinCommand>) = [Command::Joining(command)];
+        AboutDrill(command: Box<crate::DrillCommand>) = [Command::Drill(command)];
     }
 }
 

@@ -19,7 +19,7 @@ const UP_TO_SECOND_LEVEL: usize = 37;
 /// Fields that schema 12 appended.
 const THIRD_LEVEL_FIELDS: usize = 24;
 /// Fields that schema 13 appended.
-const FOURTH_LEVEL_FIELDS: usize = 21;
+const FOURTH_LEVEL_FIELDS: usize = 23;
 /// The fields added since the oldest schema, all empty. Only the level, the first field of schema 7, is not zero.
 const ADDED: [u8; UP_TO_SECOND_LEVEL + THIRD_LEVEL_FIELDS + FOURTH_LEVEL_FIELDS] = {
     let mut added = [0; _];

@@ -74,4 +74,15 @@ pub enum UpkeepCommand {
     },
     /// Lets a stop permit last until this time, in ms since 1970; 0 ends it. Any other maintenance stays as it is.
     ExtendStopPermit(NodeId, u64),
+    /// [`UpkeepCommand::Configure`], which also replaces [`crate::Upkeep::failover`].
+    ConfigureWithFailover {
+        /// As there.
+        rebuild_after_seconds: Option<u32>,
+        /// As there.
+        overcommit_percent_max: Option<u32>,
+        /// As there.
+        disk_bytes: BTreeMap<NodeId, u64>,
+        /// None leaves it to the nodes' configuration.
+        failover: Option<crate::FailoverPolicy>,
+    },
 }

@@ -1,7 +1,9 @@
 //! A job: an operation of several steps that the cluster finishes by itself (decision 62).
 
+use super::drill::DrillJob;
 use super::intake::Intake;
 use super::repository::{RepositoryJob, RepositoryTask};
+use super::schedule::RunState;
 use super::work_owner::WorkOwner;
 use crate::job_id::JobId;
 use isthmus_engine::{NodeId, VolumeId};
@@ -62,6 +64,8 @@ pub enum JobKind {
     },
     /// Writes a backup, or maintains a repository (decision 73).
     Repository(Box<RepositoryJob>),
+    /// Reads one copy of some volumes (decision 54). From level 4.
+    Drill(Box<DrillJob>),
 }
 
 /// The state of an evacuation. The moves under way are in [`crate::VolumeRecord::successors`].
@@ -177,6 +181,8 @@ pub enum JobStage {
     Checking,
     /// A worker changes a repository in another way.
     Updating,
+    /// A worker reads a drill's volumes. From level 4.
+    Reading,
 }
 
 /// How and when a job ended.
@@ -214,6 +220,7 @@ impl JobRecord {
             ],
             (JobKind::Restore { .. }, true) => &[JobStage::Reverting],
             (JobKind::Flatten { .. }, _) => &[JobStage::Flattening],
+            (JobKind::Drill(_), _) => &[JobStage::Queued, JobStage::Reading],
             (JobKind::Repository(job), _) => match job.task {
                 RepositoryTask::Backup(_) => &[JobStage::Queued, JobStage::BackingUp],
                 RepositoryTask::Check { .. } => &[JobStage::Queued, JobStage::Checking],
@@ -267,12 +274,35 @@ impl JobRecord {
         }
     }
 
+    /// Its state, if it is a drill.
+    #[must_use]
+    pub fn drill(&self) -> Option<&DrillJob> {
+        match &self.kind {
+            JobKind::Drill(drill) => Some(drill),
+            _ => None,
+        }
+    }
+
     /// The name of the repository that it uses.
     #[must_use]
     pub fn repository(&self) -> Option<&str> {
         match self.intake().map(|it| &it.source) {
             Some(crate::IntakeSource::Backup { repository, .. }) => Some(repository),
-            _ => self.repository_job().map(|it| it.repository.as_str()),
+            _ => (self.repository_job().map(|it| it.repository.as_str()))
+                .or_else(|| self.drill()?.target.repository()),
+        }
+    }
+}
+
+impl JobOutcome {
+    /// The state of the schedule's run that has begun this job.
+    pub(crate) fn as_run_state(&self, job: JobId) -> RunState {
+        match self {
+            JobOutcome::Succeeded => RunState::Succeeded,
+            JobOutcome::Failed(why) => RunState::Failed { why: why.clone() },
+            JobOutcome::Cancelled => RunState::Failed {
+                why: format!("job {job} was cancelled"),
+            },
         }
     }
 }
@@ -291,6 +321,7 @@ impl fmt::Display for JobStage {
             JobStage::BackingUp => "backing up",
             JobStage::Checking => "checking",
             JobStage::Updating => "updating the repository",
+            JobStage::Reading => "reading",
         })
     }
 }

@@ -36,6 +36,8 @@ pub struct ProtectionDetails {
     pub abandoned_number: u64,
     /// The former members that may have writes which the peer never got.
     pub unsent: BTreeSet<VolumeId>,
+    /// The results of the receiver's drills, by its clock.
+    pub peer_proofs: BTreeMap<VolumeId, super::PeerProof>,
 }
 
 /// The options that either end can set.
@@ -60,6 +62,9 @@ pub struct PeerDetails {
     /// The ids of protections that were deleted after a failover of which the peer had not heard.
     #[serde(default)]
     pub taken_over: BTreeSet<u64>,
+    /// The results of the drills of its far copies, by protection.
+    #[serde(default)]
+    pub proofs: BTreeMap<String, super::PeerProofs>,
 }
 
 /// Why a point is not usable, least serious first.

@@ -107,21 +107,34 @@ pub enum ScheduleAction {
         /// Which of its backups stay.
         keep: Keep,
     },
+    /// One built-in drill of all its volumes. With this action, an empty selector matches every volume. Level 4.
+    Drill(super::DrillTarget),
 }
 
 impl SchedulePlan {
     /// Its keep rules.
     #[must_use]
     pub fn keep(&self) -> Keep {
-        let (ScheduleAction::Snapshot(keep) | ScheduleAction::Backup { keep, .. }) = self.action;
-        keep
+        match self.action {
+            ScheduleAction::Snapshot(keep) | ScheduleAction::Backup { keep, .. } => keep,
+            ScheduleAction::Drill(_) => Keep::default(),
+        }
+    }
+
+    /// The copy that it drills.
+    #[must_use]
+    pub fn drill(&self) -> Option<&super::DrillTarget> {
+        match &self.action {
+            ScheduleAction::Drill(target) => Some(target),
+            ScheduleAction::Snapshot(_) | ScheduleAction::Backup { .. } => None,
+        }
     }
 
     /// The repository that it backs up to.
     #[must_use]
     pub fn repository(&self) -> Option<&str> {
         match &self.action {
-            ScheduleAction::Snapshot(_) => None,
+            ScheduleAction::Snapshot(_) | ScheduleAction::Drill(_) => None,
             ScheduleAction::Backup { repository, .. } => Some(repository),
         }
     }

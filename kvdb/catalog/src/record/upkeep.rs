@@ -21,6 +21,20 @@ pub struct Upkeep {
     pub disk_bytes: BTreeMap<NodeId, u64>,
     /// The data that each site has held: the time in ms since 1970, and the bytes. Oldest first.
     pub usage: BTreeMap<DomainId, Vec<(u64, u64)>>,
+    /// Overrides `[failover]` in the nodes' configuration. None below level 4, and stored apart from the released form.
+    #[serde(skip)]
+    pub failover: Option<FailoverPolicy>,
+}
+
+/// Whether kvdb's leader deactivates a lost site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailoverPolicy {
+    /// Otherwise an operator must.
+    pub is_automatic: bool,
+    /// How long the site must be silent; and how long it must answer before it is activated again.
+    pub after_ms: u64,
+    /// Whether the leader activates it again.
+    pub auto_activate: bool,
 }
 
 impl Upkeep {

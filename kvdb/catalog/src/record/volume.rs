@@ -113,6 +113,8 @@ pub struct VolumeRecord {
     pub identity: Option<super::VolumeIdentity>,
     /// The other volume whose backup it was last restored from. `created_ms` is zero if version 0.3 wrote that backup.
     pub restored_from: Option<super::VolumeIdentity>,
+    /// The results of the drills of its copies.
+    pub proofs: BTreeMap<super::DrillTarget, super::Proof>,
 }
 
 impl VolumeRecord {

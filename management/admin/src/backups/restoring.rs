@@ -49,6 +49,24 @@ impl Handler for endpoints::restore_backup {
     }
 }
 
+impl Handler for endpoints::choose_backup {
+    async fn handle(self, api: Arc<Api>, _: Call) -> Reply<Self> {
+        let facts = Arc::new(gather::facts_of_nodes(api.cluster.as_ref()).await);
+        let list = asking::list(
+            &api.cluster,
+            &facts,
+            Some(&self.name),
+            self.query.id.as_deref(),
+        );
+        let list = list.await?;
+        Ok(isthmus_advice::backups::choice::of_volume(
+            &facts.whole_catalog,
+            &list,
+            self.query,
+        )?)
+    }
+}
+
 impl Handler for endpoints::plan_restore {
     async fn handle(self, api: Arc<Api>, call: Call) -> Reply<Self> {
         let (wanted, cluster) = (self.body, api.cluster.as_ref());

@@ -122,6 +122,36 @@ pub fn by_id<'a>(backups: &'a [Backup], prefix: &str) -> Result<&'a Backup, Reje
     }
 }
 
+/// The backup that a restore of one volume would use.
+///
+/// # Errors
+/// If no backup is eligible, or the name is ambiguous.
+pub fn of_volume(
+    catalog: &Catalog,
+    list: &isthmus_api::BackupList,
+    wanted: isthmus_api::ChooseBackupQuery,
+) -> Result<isthmus_api::ChosenBackup, Rejection> {
+    let choice = BackupChoice {
+        id: wanted.id,
+        as_of_ms: wanted.as_of_ms,
+        previous: wanted.previous.unwrap_or(0),
+        cluster: wanted.cluster,
+    };
+    let volume = RestoredVolume {
+        from: Some(wanted.volume.clone()),
+        name: wanted.volume,
+        labels: None,
+    };
+    let all = candidates(&list.items, &choice)?;
+    let version = &for_restore(catalog, &all, &choice, &[volume])?[0];
+    Ok(isthmus_api::ChosenBackup {
+        backup: version.backup.id.clone(),
+        time_ms: version.time_ms(),
+        bytes: version.volume.bytes,
+        unreadable: list.unreadable,
+    })
+}
+
 /// The versions under each name in the backups that the ID and the cluster allow.
 pub(super) fn candidates<'a>(
     backups: &'a [Backup],

@@ -74,8 +74,13 @@ pub fn oldest_first(volumes: &[Volume], count: usize) -> Vec<NewestBackup> {
 
 /// The cluster's schedules, for a backup in this repository. Another cluster may give the repository another name, so its name is empty.
 pub fn saved_schedules(catalog: &Catalog, repository: &str) -> Vec<SavedSchedule> {
-    let saved = catalog.schedules.iter().map(|(name, record)| {
-        let mut plan = schedules::view::plan(record);
+    // Version 0.3 could not read a drill's plan, and its site or protection is this cluster's.
+    let schedules = catalog
+        .schedules
+        .iter()
+        .filter(|(_, it)| it.plan.drill().is_none());
+    let saved = schedules.map(|(name, record)| {
+        let mut plan = schedules::view::plan(catalog, record);
         (plan.repository.iter_mut().filter(|it| *it == repository)).for_each(String::clear);
         SavedSchedule {
             name: name.clone(),

@@ -1,5 +1,6 @@
 //! A plan as it is asked for becomes one that the leader can carry out. The catalog checks its bounds.
 
+use crate::drills;
 use crate::rejection::Rejection;
 use isthmus_api::{ApiError, schedules as api};
 use isthmus_catalog::{Catalog, Keep, Level, Pace, ScheduleAction, SchedulePlan, Subjects};
@@ -46,11 +47,30 @@ pub fn checked(
             "it would never run: no month has such a day".to_owned(),
         ));
     }
+    let drill = (wanted.drill.as_ref()).map(|it| drills::target(catalog, it));
+    let drill = drill.transpose()?;
     let subjects = match (wanted.volumes.is_empty(), wanted.selector) {
+        (true, None) if drill.is_some() => Subjects::Selected(String::new()),
         (false, None) => Subjects::Named(wanted.volumes.into_iter().collect()),
         (true, Some(selector)) => Subjects::Selected(selector),
         _ => return Err(wrong("give either volumes or a selector".to_owned())),
     };
+    let time_zone = calendar.zone_name().to_owned();
+    if let Some(target) = drill {
+        subjects::find_for_drill(catalog, &subjects, &target).map_err(wrong)?;
+        let stores = wanted.action == api::ScheduleAction::Backup || wanted.repository.is_some();
+        if stores || wanted.keep != api::Keep::default() || wanted.space_bytes_max.is_some() {
+            return Err(wrong(
+                "a drill stores nothing: leave out the keep rules, the space budget and the repository to back up to".to_owned(),
+            ));
+        }
+        return Ok(SchedulePlan {
+            pace,
+            time_zone,
+            subjects,
+            action: ScheduleAction::Drill(target),
+        });
+    }
     subjects::find(catalog, &subjects).map_err(wrong)?;
     if let Subjects::Selected(selector) = &subjects
         && catalog.level < Level::THIRD
@@ -80,10 +100,13 @@ pub fn checked(
     }
     Ok(SchedulePlan {
         pace,
-        time_zone: calendar.zone_name().to_owned(),
+        time_zone,
         subjects,
         action: match (wanted.action, wanted.repository) {
             (api::ScheduleAction::Snapshot, None) => ScheduleAction::Snapshot(keep),
+            (api::ScheduleAction::Drill, _) => {
+                return Err(wrong("name the copy to read in `drill`".to_owned()));
+            }
             (api::ScheduleAction::Backup, None) => {
                 return Err(wrong("a backup needs a repository".to_owned()));
             }

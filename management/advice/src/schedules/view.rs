@@ -1,5 +1,6 @@
 //! A schedule's record, as the API shows it.
 
+use crate::drills;
 use crate::facts::Facts;
 use crate::observation::reports;
 use isthmus_api::schedules as api;
@@ -26,6 +27,7 @@ pub fn findings(facts: &Facts) -> impl Iterator<Item = Finding> {
             Some(clocks.min()?.saturating_sub(next_ms) > OVERDUE_MS)
         };
         let text = match (record.failure(), record.owed_ms()) {
+            (Some(_), _) if drills::has_judged_last_run(facts, name) => return None,
             (Some(why), None) => format!("the last run of schedule {name} failed: {why}"),
             (Some(why), Some(_)) => {
                 format!(
@@ -66,7 +68,11 @@ pub fn schedule(
     // If the leader is late, that is a time in the past.
     let next = calendar.as_ref().filter(|_| !record.is_suspended);
     let next = next.and_then(|it| it.next_after(record.settled_ms.unwrap_or(now_ms)));
-    let found = subjects::find(catalog, &record.plan.subjects).unwrap_or_default();
+    let found = match record.plan.drill() {
+        Some(target) => subjects::find_for_drill(catalog, &record.plan.subjects, target),
+        None => subjects::find(catalog, &record.plan.subjects),
+    };
+    let found = found.unwrap_or_default();
     let matched = found
         .volumes
         .iter()
@@ -76,7 +82,7 @@ pub fn schedule(
     let snapshots = catalog.snapshots_by(name).filter(|(_, it)| it.is_ready());
     api::Schedule {
         name: name.to_owned(),
-        plan: plan(record),
+        plan: plan(catalog, record),
         created_ms: record.created_ms,
         suspended: record.is_suspended,
         matched,
@@ -86,12 +92,16 @@ pub fn schedule(
         succeeded: record.succeeded,
         failed: record.failed,
         missed: record.missed,
-        runs: (record.runs.iter().map(|it| run(it, time(it.due_ms)))).collect(),
+        runs: (record
+            .runs
+            .iter()
+            .map(|it| run(record, it, time(it.due_ms))))
+        .collect(),
     }
 }
 
 /// A schedule's settings.
-pub fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
+pub fn plan(catalog: &Catalog, record: &ScheduleRecord) -> api::SchedulePlan {
     let plan = &record.plan;
     let (every_seconds, cron) = match &plan.pace {
         Pace::Every { seconds } => (Some(u64::from(*seconds)), None),
@@ -99,7 +109,10 @@ pub fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
     };
     let (volumes, selector) = match &plan.subjects {
         Subjects::Named(names) => (names.iter().cloned().collect(), None),
-        Subjects::Selected(selector) => (Vec::new(), Some(selector.clone())),
+        Subjects::Selected(selector) => (
+            Vec::new(),
+            Some(selector.clone()).filter(|it| !it.is_empty()),
+        ),
     };
     let Keep {
         last,
@@ -112,7 +125,9 @@ pub fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
         action: match plan.action {
             ScheduleAction::Snapshot(_) => api::ScheduleAction::Snapshot,
             ScheduleAction::Backup { .. } => api::ScheduleAction::Backup,
+            ScheduleAction::Drill(_) => api::ScheduleAction::Drill,
         },
+        drill: plan.drill().map(|it| drills::shown(catalog, it)),
         repository: plan.repository().map(str::to_owned),
         every_seconds,
         cron,
@@ -131,7 +146,7 @@ pub fn plan(record: &ScheduleRecord) -> api::SchedulePlan {
     }
 }
 
-fn run(run: &Run, due: api::LocalTime) -> api::ScheduleRun {
+fn run(schedule: &ScheduleRecord, run: &Run, due: api::LocalTime) -> api::ScheduleRun {
     let (state, count, reason) = match &run.state {
         RunState::Running => (api::RunState::Running, 1, run.note.as_str()),
         RunState::Succeeded => (api::RunState::Succeeded, 1, run.note.as_str()),
@@ -146,7 +161,8 @@ fn run(run: &Run, due: api::LocalTime) -> api::ScheduleRun {
         due,
         state,
         count,
-        snapshot: Some(run.name.clone()).filter(|it| !it.is_empty()),
+        snapshot: Some(run.name.clone())
+            .filter(|it| !it.is_empty() && schedule.plan.drill().is_none()),
         reason: reason.to_owned(),
     }
 }

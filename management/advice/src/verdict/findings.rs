@@ -61,6 +61,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
         findings =
             far::of_single_site(facts, volumes).unwrap_or_else(|| unsafe_sites(status).collect());
     }
+    findings.extend(unsafe_maintenance(facts, status));
     findings.extend(full_disks(facts, status));
     findings.extend(
         status
@@ -74,6 +75,7 @@ pub fn verdict(facts: &Facts, status: &Status, volumes: &[Volume]) -> Verdict {
     findings.extend(crate::machines::doubled_replicas(&facts.catalog));
     findings.extend(crate::machines::shared_address(&facts.catalog));
     findings.extend(crate::backups::view::findings(facts));
+    findings.extend(crate::drills::findings(volumes));
     findings.extend(schedules::view::findings(facts));
     findings.extend(notices.into_iter().map(|it| of_problem(facts, it)));
     Verdict::of(findings)
@@ -377,6 +379,18 @@ fn unsafe_sites(status: &Status) -> impl Iterator<Item = Finding> {
             domain: Some(name.clone()),
             ..Finding::new(Warning, text, next)
         }
+    })
+}
+
+/// An operator is about to stop the node. Once it is down, other findings tell the consequences.
+fn unsafe_maintenance(facts: &Facts, status: &Status) -> impl Iterator<Item = Finding> {
+    let running = (status.maintenance.iter()).filter(|it| !status.nodes_silent.contains(&it.node));
+    running.filter_map(|it| {
+        let (node, obstacle) = (&it.node, it.obstacles.first()?);
+        let text =
+            format!("node {node} is in maintenance, but can't be stopped safely: {obstacle}");
+        let next = format!("remove that obstacle, or run domain-ctl maintenance node {node} --end");
+        Some(about(facts, node, Finding::new(Warning, text, next)))
     })
 }
 

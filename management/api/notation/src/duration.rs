@@ -29,6 +29,15 @@ pub fn timeout_seconds(text: &str) -> Option<u64> {
     text.parse().ok().or_else(|| seconds(text))
 }
 
+/// `90s`, `15m` or `7d`: exact, in the largest unit that fits.
+#[must_use]
+pub fn interval(seconds: u64) -> String {
+    let mut units = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into_iter();
+    let unit = units.find(|(scale, _)| seconds.is_multiple_of(*scale));
+    let (scale, unit) = unit.unwrap_or((1, 's'));
+    format!("{}{unit}", seconds / scale)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

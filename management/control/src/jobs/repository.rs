@@ -85,6 +85,18 @@ pub fn choose_worker<C: Ord>(
     (job, key): (&JobRecord, Option<u64>),
     cost: impl Fn(NodeId) -> C,
 ) -> Result<NodeId, Obstacle> {
+    let nodes = nodes_with_key(catalog, reports, key);
+    choose_among(catalog, reports, job, nodes, cost)
+}
+
+/// The same among these nodes.
+pub(super) fn choose_among<C: Ord>(
+    catalog: &Catalog,
+    reports: &Reports,
+    job: &JobRecord,
+    nodes: Result<Vec<NodeId>, Obstacle>,
+    cost: impl Fn(NodeId) -> C,
+) -> Result<NodeId, Obstacle> {
     // A worker that misses one report has not died, and would lose work if it were replaced.
     if let Some(worker) = job.worker
         && !reports.contains_key(&worker)
@@ -93,7 +105,7 @@ pub fn choose_worker<C: Ord>(
     {
         return Err(Obstacle::Silent(worker));
     }
-    let nodes = nodes_with_key(catalog, reports, key)?.into_iter();
+    let nodes = nodes?.into_iter();
     let rank = |node: &NodeId| {
         let load = reports[node].transfers.len();
         (job.worker != Some(*node), cost(*node), load)

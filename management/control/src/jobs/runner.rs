@@ -39,6 +39,7 @@ impl Runner {
     pub fn survey(catalog: &Catalog, reports: &Reports, id: JobId, job: &JobRecord) -> Survey {
         match &job.kind {
             JobKind::Export(_) => super::streams::survey_export(catalog, reports, (id, job)),
+            JobKind::Drill(it) => super::drill::survey(catalog, reports, (id, job), it),
             JobKind::Evacuation(it) => evacuation::survey(catalog, reports, (id, job), it),
             JobKind::Flatten { volume } => flatten::survey(catalog, reports, (id, job), *volume),
             JobKind::Restore {

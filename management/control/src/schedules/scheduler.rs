@@ -6,8 +6,8 @@ use super::{budget, retention, subjects};
 use crate::controller::{Controller, Detail, Findings, View};
 use crate::time::Clocks;
 use isthmus_catalog::{
-    Catalog, Command, DueRun, Keep, OnPeerLoss, ScheduleAction, ScheduleCommand, ScheduleRecord,
-    Subjects,
+    Catalog, Command, DrillTarget, DueRun, Keep, OnPeerLoss, ScheduleAction, ScheduleCommand,
+    ScheduleRecord, Subjects,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,9 @@ const PERIOD: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 /// A failed run is retried no sooner than this after it began.
 const RETRY_AFTER_MS: u64 = 5000;
+
+/// A schedule that looks older when the leader first sees it may have been dated by a wrong clock.
+const NEW_FOR_MS: u64 = 10_000;
 
 /// Begins runs, and applies the keep rules.
 #[derive(Debug, Default)]
@@ -131,7 +134,12 @@ impl Schedule<'_> {
             return (None, PERIOD);
         };
         let Some(settled_ms) = from_ms else {
-            return (Some(settle(now_ms, None, None)), PAUSE_MIN);
+            // A new schedule has announced the first time after its creation, which may have passed by now.
+            let created_ms = self.record.created_ms;
+            let is_new = self.record.runs.is_empty()
+                && (now_ms.checked_sub(created_ms)).is_some_and(|it| it <= NEW_FOR_MS);
+            let to_ms = if is_new { created_ms } else { now_ms };
+            return (Some(settle(to_ms, None, None)), PAUSE_MIN);
         };
         if let Some(earlier_ms) = clocks.gone_back_from(settled_ms) {
             return (Some(settle(earlier_ms, None, None)), PAUSE_MIN);
@@ -146,6 +154,10 @@ impl Schedule<'_> {
         }
         let next_ms = self.calendar.next_after(settled_ms);
         if next_ms.is_some_and(|it| it <= now_ms) {
+            let target = self.record.plan.drill();
+            if target.is_some_and(|it| subjects::is_drilled_by_peer(view.catalog, it)) {
+                return (Some(settle(now_ms, None, None)), PAUSE_MIN);
+            }
             let due = self.calendar.due(settled_ms, now_ms);
             let run = match (due.run_ms, due.missed) {
                 (Some(due_ms), _) => Some(self.run(view, due_ms)),
@@ -184,6 +196,20 @@ impl Schedule<'_> {
     fn run(&self, view: &View<'_>, due_ms: u64) -> DueRun {
         let subjects = &self.record.plan.subjects;
         let mut note = String::new();
+        if let Some(target) = self.record.plan.drill() {
+            let volumes = subjects::to_drill(view.catalog, subjects, target).and_then(|volumes| {
+                if matches!(target, DrillTarget::Site(_)) {
+                    check_room(view, &without_points(view.catalog, &volumes))?;
+                }
+                Ok(volumes)
+            });
+            return DueRun {
+                due_ms,
+                name: run_name(self.name, due_ms),
+                volumes,
+                note,
+            };
+        }
         let volumes = subjects::find(view.catalog, subjects).and_then(|mut found| {
             if found.volumes.is_empty() {
                 return Err(match subjects {

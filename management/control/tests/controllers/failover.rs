@@ -491,3 +491,38 @@ fn a_move_to_a_replica_that_can_not_serve_is_off() {
     let findings = world.look(GOAL_SILENCE_MAX, MANUAL);
     assert!(ends_move(&findings, "can't serve"), "{findings:?}");
 }
+
+#[test]
+fn the_clusters_setting_overrides_the_configuration_and_restarts_the_timer() {
+    let set = |world: &mut World, is_automatic| {
+        let failover = Some(isthmus_catalog::FailoverPolicy {
+            is_automatic,
+            after_ms: 5000,
+            auto_activate: false,
+        });
+        world.done(Command::from(
+            isthmus_catalog::UpkeepCommand::ConfigureWithFailover {
+                rebuild_after_seconds: None,
+                overcommit_percent_max: None,
+                disk_bytes: [].into(),
+                failover,
+            },
+        ));
+    };
+    for configured in [MANUAL, AUTOMATIC] {
+        let mut world = World::new();
+        world.catalog.level = Level::FOURTH;
+        let acts = |world: &mut World, seconds| {
+            (0..2).any(|_| fails_over(&world.look(Duration::from_secs(seconds), configured)))
+        };
+        world.answer(&[2, 3]);
+        set(&mut world, true);
+        assert!(!acts(&mut world, 0));
+        set(&mut world, false);
+        assert!(!acts(&mut world, 1) && !acts(&mut world, 100));
+        // The site may have answered while nobody was looking.
+        set(&mut world, true);
+        assert!(!acts(&mut world, 200) && !acts(&mut world, 204));
+        assert!(acts(&mut world, 205));
+    }
+}

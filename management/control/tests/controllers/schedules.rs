@@ -395,3 +395,15 @@ fn a_run_that_an_older_version_left_running_does_not_stop_its_schedule() {
     run_at(&mut catalog, 120);
     assert_eq!(names(&catalog), ["080100z", "080200z"]);
 }
+
+#[test]
+fn a_time_between_the_creation_and_the_leaders_first_look_is_run() {
+    let mut catalog = with_volumes(&["data"]);
+    serve(&mut catalog, DATA);
+    done(&mut catalog, create(2));
+    catalog.schedules["often"].created_ms = START_MS - 500;
+    turn(&mut catalog, &clocks([1; 3]));
+    turn(&mut catalog, &clocks([1; 3]));
+    let runs = &catalog.schedules["often"].runs;
+    assert_eq!(Vec::from_iter(runs.iter().map(|it| it.due_ms)), [START_MS]);
+}

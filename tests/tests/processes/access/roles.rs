@@ -5,7 +5,9 @@ use serde_json::Value;
 
 const RANKS: [&str; 4] = ["anyone", "viewer", "operator", "admin"];
 /// Whatever the description says, these need an admin.
-const FOR_ADMINS: [&str; 19] = [
+const FOR_ADMINS: [&str; 21] = [
+    "/data$",
+    "/drills/results",
     "DELETE /v1/snapshots",
     "/restore",
     "/accept-half-restore",

@@ -30,6 +30,7 @@ fn copies_are_taken_cloned_restored_and_failed_over_to_on_the_page() {
 
     let contents = take_copies(&pair, &browser);
     coverage(&browser);
+    drills(&pair.near, &browser);
     clone_and_restore(&pair.near, &browser, &contents);
     undelete(&pair.near, &browser, &contents);
     cancel_a_job(&pair.near, &browser);
@@ -70,6 +71,7 @@ fn take_copies(pair: &Pair, browser: &Browser) -> Contents {
     browser.sees(".outside", "newest point");
     browser.sees(".outside", "newest backup");
     browser.sees(".outside", "this cluster sends to far");
+    browser.sees(".policy", "Failover is manual");
     browser.inspect_both("outside");
     Contents {
         snapshot,
@@ -89,6 +91,28 @@ fn coverage(browser: &Browser) {
     );
     assert_eq!(demo.matches(" old").count(), 3, "{rows}");
     browser.inspect_both("protection");
+}
+
+fn drills(near: &Cluster, browser: &Browser) {
+    let row = format!("tr[data-key={DEMO}]");
+    browser.sees(&row, "never proven");
+    run(near, "drill --repository offsite");
+    browser.sees(&row, " ago");
+    refused(near, "drill site-b --volume demo --check false");
+    browser.sees(&row, "site-b: drill failed");
+    run(
+        near,
+        "create schedule prove --cron @yearly --drill-site site-b",
+    );
+    browser.sees("[aria-label=Schedules]", "drill of site site-b");
+    browser.inspect_both("drills");
+    browser.click_in_row("drill of site", "Edit");
+    browser.fill("when", "@monthly");
+    submit(near, browser, "Save");
+    browser.sees("[aria-label=Schedules]", "drill of site site-b at @monthly");
+    run(near, "delete schedule prove");
+    run(near, "drill site-b --volume demo");
+    browser.sees(&row, "site-b: proven");
 }
 
 /// The limit keeps the next point on its way for two minutes.

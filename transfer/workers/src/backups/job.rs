@@ -1,7 +1,7 @@
 //! The task of one job in a repository: does its work, and records the result.
 
 use super::attempt::{Attempt, Worker, is_loss};
-use super::{narrowing, restoring, upkeep, writing};
+use super::{drilling, narrowing, restoring, upkeep, writing};
 use crate::node::Node;
 use crate::repositories::writers;
 use crate::seams::Pool;
@@ -17,6 +17,10 @@ use std::sync::Arc;
 /// Starts the task.
 pub fn start(own: &Arc<Node>, id: JobId, job: &JobRecord) -> Task<()> {
     let worker = || Worker::new(own, id, job);
+    if let Some(drill) = job.drill() {
+        let work = || drilling::run(worker(), drill.clone());
+        return (own.spawn(Pool::Jobs, work())).unwrap_or_else(|_| spawn(work()));
+    }
     (own.spawn(Pool::Jobs, work(worker())))
         .unwrap_or_else(|why| spawn(give_up(worker(), Error::Invalid(why))))
 }

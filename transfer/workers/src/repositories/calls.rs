@@ -1,15 +1,16 @@
 //! Carries the admin API's questions about a repository to a data node, and answers them there.
 
 use super::messages::{ClientQuestion, RepositoryCall, RepositoryReply};
-use super::{health, opening, pages, writers};
+use super::{health, opening, pages, ranges, writers};
 use crate::node::Node;
 use crate::seams::{Pool, Service};
 use bytes::Bytes;
-use isthmus_api::{BackupFiles, BackupSet, FilesPart, StagedFiles};
+use isthmus_api::{BackupDataQuery, BackupFiles, BackupSet, FilesPart, StagedFiles, VolumeData};
 use isthmus_catalog::RepositorySettings;
 use isthmus_engine::NodeId;
 use isthmus_repository::{Error, FILE_LIMITS};
-use isthmus_runtime::{Task, timeout};
+use isthmus_runtime::{Instant, Task, timeout};
+use isthmus_transfer::VolumeError;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,8 @@ use std::time::Duration;
 const ANSWER_WITHIN: Duration = Duration::from_millis(7800);
 /// A slow listing goes on after its request has timed out, and so fills the cache for the next one.
 const RUNS_WITHIN: Duration = Duration::from_secs(60);
+/// No further node is asked after this time, because the request's own limit is near.
+const NEXT_NODE_WITHIN: Duration = Duration::from_millis(1500);
 const _: () = assert!(matches!(
     FILE_LIMITS,
     (
@@ -40,6 +43,49 @@ pub async fn ask(own: &Arc<Node>, node: NodeId, call: RepositoryCall) -> Option<
         .sessions
         .call(node, Service::Repositories, request.into(), within);
     serde_json::from_slice(&answer.await.ok()?).ok()
+}
+
+/// Reads a range of a backup at the nearest data node that can. The order is stable, so that one node's open backup serves all requests.
+///
+/// # Errors
+/// The first node's.
+pub async fn read_backup(
+    own: &Arc<Node>,
+    name: &str,
+    settings: &RepositorySettings,
+    query: BackupDataQuery,
+) -> Result<VolumeData, VolumeError> {
+    let catalog = own.kvdb.catalog();
+    let mut nodes = Vec::from_iter(catalog.nodes.keys().copied().filter(|&it| {
+        let is_reached = it == own.id || own.sessions.is_connected(it);
+        is_reached && catalog.is_data_node(it) && catalog.in_active_domain(it)
+    }));
+    nodes.sort_by_key(|it| {
+        (
+            *it != own.id,
+            catalog.domain_of(*it) != catalog.domain_of(own.id),
+        )
+    });
+    let call = RepositoryCall::Read {
+        name: name.to_owned(),
+        settings: Box::new(settings.clone()),
+        query,
+    };
+    let (begun, mut first) = (Instant::now(), None);
+    for node in (nodes.into_iter()).take_while(|_| begun.elapsed() < NEXT_NODE_WITHIN) {
+        let at = |why: &str| format!("at {}: {why}", catalog.node_name(node));
+        first.get_or_insert(match ask(own, node, call.clone()).await {
+            Some(RepositoryReply::Data(data)) => return Ok(data),
+            Some(RepositoryReply::Opening) => {
+                VolumeError::Unavailable(at("the backup's index is still being loaded"))
+            }
+            Some(RepositoryReply::Unreadable(why)) => VolumeError::Failed(at(&why)),
+            Some(RepositoryReply::Failed(why)) => VolumeError::Unavailable(at(&why)),
+            _ => VolumeError::Unavailable(at("the node does not answer, or runs version 0.3")),
+        });
+    }
+    let none = || VolumeError::Unavailable("no data node of an active domain answers".to_owned());
+    Err(first.unwrap_or_else(none))
 }
 
 /// Answers a peer.
@@ -88,6 +134,15 @@ async fn reply(own: &Arc<Node>, call: RepositoryCall) -> Result<RepositoryReply,
             let reply = serve_client(own, &name, &settings, question).await;
             reply.map_err(|it| it.to_string())
         }
+        RepositoryCall::Read {
+            name,
+            settings,
+            query,
+        } => match ranges::read(own, &name, &settings, &query).await {
+            Ok(data) => Ok(data.map_or(RepositoryReply::Opening, RepositoryReply::Data)),
+            Err(error) if error.is_transient() => Err(error.to_string()),
+            Err(error) => Ok(RepositoryReply::Unreadable(error.to_string())),
+        },
         RepositoryCall::List {
             name,
             settings,

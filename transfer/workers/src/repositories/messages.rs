@@ -1,8 +1,8 @@
 //! The admin API's questions to a data node about a repository.
 
 use isthmus_api::{
-    Backup, BackupSet, BackupSetQuery, BackupVolume, FilesPart, FilesQuery, RepositoryAccess,
-    StageFiles, StagedFiles,
+    Backup, BackupDataQuery, BackupSet, BackupSetQuery, BackupVolume, FilesPart, FilesQuery,
+    RepositoryAccess, StageFiles, StagedFiles, VolumeData,
 };
 use isthmus_catalog::RepositorySettings;
 use serde::{Deserialize, Serialize};
@@ -42,6 +42,15 @@ pub enum RepositoryCall {
         settings: Box<RepositorySettings>,
         /// The request.
         question: ClientQuestion,
+    },
+    /// Reads a range of a volume in a backup. Version 0.3 does not answer it.
+    Read {
+        /// The repository's name.
+        name: String,
+        /// Its settings.
+        settings: Box<RepositorySettings>,
+        /// The range.
+        query: BackupDataQuery,
     },
 }
 
@@ -91,6 +100,12 @@ pub enum RepositoryReply {
     Set(BackupSet),
     /// Why it failed, and what to do.
     Failed(String),
+    /// The range that was read.
+    Data(VolumeData),
+    /// The backup is still being opened.
+    Opening,
+    /// Why the range can't be read, however often it is tried.
+    Unreadable(String),
 }
 
 /// The volumes of a page's backups. Most backups repeat the same ones, so each is sent once.

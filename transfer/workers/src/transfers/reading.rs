@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use isthmus_advice::streams::image_bytes;
 use isthmus_catalog::{Catalog, IntakeVolume};
-use isthmus_engine::{NodeId, SnapshotId, VolumeId};
+use isthmus_engine::{DomainId, NodeId, SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
 use isthmus_runtime::{Instant, spawn, timeout};
 use isthmus_transfer::{Change, Changes, Image, VolumeError};
@@ -32,6 +32,8 @@ pub struct ImageReader {
     bytes: u64,
     avoided_until: Mutex<BTreeMap<NodeId, Instant>>,
     waits_for_absent: bool,
+    /// If set, only the in-sync replicas at this site are asked.
+    site: Option<DomainId>,
 }
 
 impl ImageReader {
@@ -45,6 +47,7 @@ impl ImageReader {
             bytes,
             avoided_until,
             waits_for_absent: true,
+            site: None,
         }
     }
 
@@ -94,6 +97,15 @@ impl ImageReader {
         }
     }
 
+    /// Reads only the in-sync replicas at one site.
+    #[must_use]
+    pub fn at_site(self, site: DomainId) -> ImageReader {
+        ImageReader {
+            site: Some(site),
+            ..self
+        }
+    }
+
     /// The nodes to ask, best first.
     fn holders(&self, catalog: &Catalog) -> Result<Vec<NodeId>, VolumeError> {
         let me = self.own.id;
@@ -110,6 +122,16 @@ impl ImageReader {
         let mut nodes = Vec::from_iter(
             (record.replicas.iter().copied()).filter(|it| catalog.in_active_domain(*it)),
         );
+        if self.site.is_some() {
+            let is_member = |node: NodeId| record.in_sync.iter().any(|it| it.node == node);
+            nodes.retain(|it| catalog.domain_of(*it) == self.site && is_member(*it));
+            if nodes.is_empty() {
+                return Err(VolumeError::Unavailable(format!(
+                    "it is not in sync there: see domain-ctl explain volume {}",
+                    record.name
+                )));
+            }
+        }
         nodes.sort_by_key(|node| {
             (
                 avoided.get(node).is_some_and(|until| *until > now),
@@ -156,6 +178,7 @@ impl ImageReader {
             reasons.join("; ")
         );
         let is_bad = record.is_some_and(|it| match self.waits_for_absent {
+            _ if self.site.is_some() => reasons.len() == bad_copies.len(),
             true => it.replicas.len() == bad_copies.len(),
             false => it.in_sync.iter().all(|it| bad_copies.contains(&it.node)),
         });

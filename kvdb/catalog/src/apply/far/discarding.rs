@@ -55,9 +55,9 @@ impl Catalog {
         let mut news = Vec::new();
         for (name, copies) in Vec::from_iter(discarded) {
             let mut what = format!(
-                "deleted protection {name} and {} copies, as its source has asked; they can be undeleted for {} s",
+                "deleted protection {name} and {} copies, as its source has asked; they can be undeleted for {}",
                 copies.len(),
-                KEPT_MS / 1000
+                self.time_in_words(KEPT_MS / 1000)
             );
             self.delete_protection(&name, true)?;
             self.discard(&mut what, copies, at_ms);

@@ -43,6 +43,10 @@ impl Catalog {
                 .collect(),
             discarded: peer.discarded.clone(),
             taken_over: peer.taken_over.clone(),
+            proofs: (self.far.shared_with(peer.pairing.cluster_id))
+                .map(|(name, it)| (name.clone(), self.proofs_for_peer(name, it)))
+                .filter(|(_, proofs)| !proofs.is_empty())
+                .collect(),
         })
     }
 
@@ -157,6 +161,12 @@ impl Catalog {
                 }
                 it.heard = state.cloned();
             });
+            if has_details {
+                self.hear_proofs(
+                    &name,
+                    state.and(details).and_then(|it| it.proofs.get(&name)),
+                );
+            }
             if let Some(state) = state {
                 news.extend(self.hear_protection(&name, state, knows_generation, cause.at_ms)?);
             }

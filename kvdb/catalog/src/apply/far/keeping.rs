@@ -103,18 +103,10 @@ impl Catalog {
             Some(Outcome::Audited(_, what)) => what,
             _ => format!("changed protection {name}"),
         };
-        let Keep {
-            hourly,
-            daily,
-            weekly,
-            monthly,
-            ..
-        } = keep;
+        let rules = self.keep_in_words(Keep { last: 0, ..keep });
         Ok(Outcome::Audited(
             Answer::Done,
-            format!(
-                "{what}; its receiver keeps {hourly} hourly, {daily} daily, {weekly} weekly and {monthly} monthly points"
-            ),
+            format!("{what}; its receiver keeps {rules} points"),
         ))
     }
 

@@ -247,7 +247,7 @@ impl Catalog {
         let is_shared = record.heard.is_some() && self.far.peer_with_id(record.peer).is_some();
         if !force && !record.serves() && is_shared {
             return Err(Refusal::Conflict(format!(
-                "the volumes of protection {name} would take clients here, and maybe at the peer too: delete it at the source first, or use --force"
+                "the volumes of protection {name} would take clients here, and maybe at the peer too: delete it at the source first; if that is done already, or the source is lost, use --force"
             )));
         }
         self.stop_cutting(name);
@@ -264,6 +264,7 @@ impl Catalog {
             self.volumes.edit(*id, |it| it.is_standby = false);
         }
         self.far.protections.remove(name);
+        self.forget_proofs(&crate::DrillTarget::Protection(name.to_owned()));
         if let Some(peer) = self.far.peer_with_id(record.peer).map(|it| it.0.to_owned()) {
             let is_unaware = (record.heard.as_ref()).is_some_and(|it| it.standing.role.sends());
             let is_taken_over = self.level >= Level::FOURTH && record.serves() && is_unaware;

@@ -13,7 +13,7 @@ use crate::command::Cause;
 use crate::level::Level;
 use crate::record::{
     BackupPoint, BackupTask, Catalog, ClientFiles, Hold, JobId, JobOutcome, RepositoryJob,
-    RepositoryRecord, RepositoryTask, RunState, SnapshotRecord, SnapshotState, VolumeBackups,
+    RepositoryRecord, RepositoryTask, SnapshotRecord, SnapshotState, VolumeBackups,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use isthmus_mutation::Mutation;
@@ -204,10 +204,16 @@ impl Catalog {
         }
         let hold = Hold {
             who: HOLDER.to_owned(),
-            why: format!(
-                "job {id} reads it, and the next backup to {} sends only what changed since",
-                job.repository
-            ),
+            why: match self.level >= Level::FOURTH {
+                true => format!(
+                    "the next backup to {} sends only what changed since this snapshot",
+                    job.repository
+                ),
+                false => format!(
+                    "job {id} reads it, and the next backup to {} sends only what changed since",
+                    job.repository
+                ),
+            },
             owner: None,
             since_ms: at_ms,
         };
@@ -288,13 +294,7 @@ impl Catalog {
         else {
             return;
         };
-        let state = match &end.outcome {
-            JobOutcome::Succeeded => RunState::Succeeded,
-            JobOutcome::Failed(why) => RunState::Failed { why: why.clone() },
-            JobOutcome::Cancelled => RunState::Failed {
-                why: format!("job {id} was cancelled"),
-            },
-        };
+        let state = end.outcome.as_run_state(id);
         match &task.schedule {
             Some(schedule) => self.end_scheduled_backup(schedule, &task.snapshot_name, state),
             // A client reports its own failures, and a backup by hand would not replace its backup.
