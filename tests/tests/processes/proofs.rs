@@ -69,7 +69,12 @@ fn a_failed_check_warns_until_a_user_repeats_the_drill_and_a_lost_site_fails_its
     cluster.kill(Node::B1);
     let failed = until_proof(&cluster, CopyKind::Site, true);
     assert!(failed.passed_ms.is_some(), "{failed:?}");
-    assert_says(&failed.problem, "not in sync there");
+    // If the run had its snapshot before b1 died, b1 is still in the idle volume's set.
+    let causes = ["not in sync there", "(b1: it does not answer)"];
+    assert!(
+        causes.iter().any(|it| failed.problem.contains(it)),
+        "{failed:?}"
+    );
     assert_eq!(
         warnings(&cluster).matches("last ").count(),
         1,
