@@ -13,7 +13,7 @@ use crate::record::{
 use isthmus_engine::{SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Who has run a drill, and how.
+/// The origin of a drill: a schedule or a user.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Runner {
     Schedule,
