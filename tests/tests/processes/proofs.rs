@@ -137,6 +137,7 @@ fn a_drill_of_backups_finds_a_bad_pack() {
     assert_eq!(warnings(&cluster), "");
     cluster.until_done(&["delete", "repository", "offsite"], SOON);
     store.add_to(&cluster);
+    back_up(&cluster, &[DEMO]);
     assert_eq!(proof(&cluster, CopyKind::Backup), None);
 }
 

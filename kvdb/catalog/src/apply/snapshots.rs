@@ -292,6 +292,7 @@ impl Catalog {
                 }
             }
         }
+        self.redirect_drills(id, new);
         self.snapshots.remove(id);
         self.snapshots.insert(new, record);
         Ok(new)

@@ -78,6 +78,24 @@ fn a_job_that_has_not_read_its_volumes_proves_nothing_and_leaves_no_snapshot() {
 }
 
 #[test]
+fn a_job_follows_its_snapshot_when_that_is_cut_again() {
+    let mut cluster = cluster();
+    cluster.lead(VolumeId(1));
+    let job = begin(&mut cluster);
+    let name = format!("drill-job-{job}");
+    let first = cluster.id(&name);
+    cluster.say(snapshots::Word::Void, &name, VolumeId(1));
+    let second = Some(cluster.id(&name)).filter(|it| *it != first);
+    let drill = cluster.catalog.jobs.get(job).unwrap().drill().unwrap();
+    assert_eq!(
+        (drill.own_snapshot, drill.volumes[&VolumeId(1)]),
+        (second, second)
+    );
+    cluster.done(Command::Job(JobCommand::Cancel { job }));
+    assert_eq!(cluster.catalog.snapshots.len(), 0);
+}
+
+#[test]
 fn the_audit_trail_has_units_from_level_four_only() {
     let mut cluster = Cluster::with_volume();
     let last = |cluster: &Cluster| cluster.catalog.audit.back().unwrap().what.clone();

@@ -8,7 +8,8 @@ use crate::apply::{Outcome, cut};
 use crate::command::{Cause, DrillCommand};
 use crate::record::{
     Catalog, DomainRole, DrillFailure, DrillJob, DrillResults, DrillTarget, JobId, JobKind,
-    JobOutcome, JobStage, PeerProof, PeerProofs, Proof, ProtectionRecord, Role, SnapshotState,
+    JobOutcome, JobRecord, JobStage, PeerProof, PeerProofs, Proof, ProtectionRecord, Role,
+    SnapshotState,
 };
 use isthmus_engine::{SnapshotId, VolumeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -228,6 +229,22 @@ impl Catalog {
         {
             self.drop_snapshot(snapshot);
         }
+    }
+
+    /// A snapshot gets a new id when it is cut again.
+    pub(in crate::apply) fn redirect_drills(&mut self, old: SnapshotId, new: SnapshotId) {
+        let owns = |job: &JobRecord| job.drill().is_some_and(|it| it.own_snapshot == Some(old));
+        let Some((id, _)) = self.jobs.running().find(|it| owns(it.1)) else {
+            return;
+        };
+        self.jobs.edit(id, |job| {
+            if let JobKind::Drill(drill) = &mut job.kind {
+                let snapshots = drill.volumes.values_mut().chain([&mut drill.own_snapshot]);
+                snapshots
+                    .filter(|it| **it == Some(old))
+                    .for_each(|it| *it = Some(new));
+            }
+        });
     }
 
     /// Whether a running drill reads the snapshot.
