@@ -96,6 +96,8 @@ pub enum Rule {
     PointProgress,
     /// A new backup then succeeds, and can be restored.
     BackupProgress,
+    /// A drill of a sound site or backup then passes, and no drill leaves its snapshot.
+    DrillProgress,
 }
 
 /// A comparison that was made. Without them, the checkers would pass for nothing.
@@ -111,6 +113,7 @@ pub enum Sight {
     Failover,
     Relocation,
     KeepRule,
+    Drill,
     /// The run has reached the last checks. A job that does not end, or a loss in kvdb, stops it earlier.
     End,
 }

@@ -3,6 +3,7 @@
 //! Commands go through the real planners. One that is refused, or finds no majority, is not repeated.
 
 pub mod backups;
+mod drills;
 pub mod far;
 pub mod streams;
 mod volumes;
@@ -228,6 +229,7 @@ impl Operator {
                 self.commit(Command::Job(JobCommand::Cancel { job }))
                     .await?;
             }
+            Step::Drill => self.drill_any_copy().await?,
             Step::RotateKeys
             | Step::BackUp
             | Step::BackUpSnapshot

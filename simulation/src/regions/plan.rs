@@ -150,6 +150,8 @@ pub enum Step {
         is_truncated: bool,
     },
     CancelJob,
+    /// Drills any site, far copy or repository. After the faults, drills of the sites and the backups must pass.
+    Drill,
     Sync,
     Limit {
         bytes_per_second: u64,

@@ -2,6 +2,7 @@
 //! counts as a recovery point must be there (I20).
 
 mod backups;
+mod drills;
 mod far;
 
 use super::checkers::backups::audit;
@@ -67,9 +68,11 @@ pub async fn run(world: &Handle) {
     if world.with(|it| it.plan.setup.has_repository).await {
         backups::settle(&east, &west).await;
     }
+    tokio::join!(east.drill_sites(), west.drill_sites());
     sleep(LAST_READS).await;
     world.with(|it| it.saw(Sight::End)).await;
     for (end, name) in ENDS.iter().enumerate() {
+        world.with(move |it| it.check_drills_snapshots(end)).await;
         let catalog = world.catalog(end).await;
         if !(catalog.encode()).is_ok_and(|it| Catalog::decode(&it).as_ref() == Ok(&catalog)) {
             let what = format!("{name}: the catalog changes when it is stored and read");
@@ -205,6 +208,7 @@ impl Operator {
         let jobs = catalog.jobs.running().filter(|(_, it)| {
             it.repository().is_some()
                 || it.intake().is_some()
+                || it.drill().is_some()
                 || matches!(it.kind, JobKind::Export(_))
         });
         for job in Vec::from_iter(jobs.map(|it| it.0)) {

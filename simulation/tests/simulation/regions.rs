@@ -44,6 +44,7 @@ fn a_transcript_breaks_no_rule() {
             plan.setup.point_every_seconds.map(|_| Sight::Point),
             (plan.setup.has_repository && !text.contains(r#""lost":"keys""#))
                 .then_some(Sight::Backup),
+            text.contains(r#""step":"drill""#).then_some(Sight::Drill),
             Some(Sight::End),
         ];
         let findings = run(plan, None).findings;

@@ -246,6 +246,9 @@ impl Plan {
                 )]
             });
         }
+        for _ in 0..pick(random, &[0, 0, 2, 5]) {
+            plan.add(random, |_, side, _| vec![(side, Step::Drill)]);
+        }
         plan.end_faults_at(FAULTS_END);
         plan
     }

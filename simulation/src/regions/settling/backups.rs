@@ -16,6 +16,9 @@ pub async fn settle(east: &Operator, west: &Operator) {
         let Some(ids) = operator.claimed_backups().await else {
             continue;
         };
+        if !ids.is_empty() {
+            operator.drill_backups().await;
+        }
         claimed.extend(ids.into_iter().map(|id| (ENDS[operator.end], id)));
         last.extend(
             operator
