@@ -47,7 +47,7 @@ pub async fn record_events(own: Arc<OwnState>) {
         tokio::time::sleep(EVENTS_PERIOD).await;
         let said = own.runtime(Span::NONE).await;
         let events = timeline::of_node(&own.kvdb.catalog(), &said);
-        own.history.note_events(now_ms(), events);
+        own.history.note_events(events);
     }
 }
 

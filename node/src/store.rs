@@ -193,6 +193,7 @@ pub fn owner(folder: &Path) -> Option<(u64, NodeId)> {
 }
 
 /// Whether a node makes this name in its data directory. An operator may keep other things there.
+/// `history` is left out, because only the history's process may wait for that folder.
 fn is_a_nodes(name: &str) -> bool {
     let names = [
         "cache",
@@ -201,7 +202,6 @@ fn is_a_nodes(name: &str) -> bool {
         "journal",
         "journal-damaged",
         "lock",
-        "history",
         "probe",
         "raft",
         "store",

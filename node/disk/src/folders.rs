@@ -135,14 +135,22 @@ pub(crate) fn names(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Removes what crashes left half made or half removed, in `folder` and below.
-pub(crate) fn sweep(folder: &Path) -> io::Result<()> {
+/// Removes the leftovers of crashes from a data directory. It enters only the folders of volumes, journals and kvdb: another one may
+/// be unreadable, or on a disk that hangs.
+pub(crate) fn sweep(root: &Path) -> io::Result<()> {
+    sweep_below(root, |name| {
+        name == "volumes" || name.starts_with("journal") || name.starts_with("raft")
+    })
+}
+
+fn sweep_below(folder: &Path, enters: fn(&str) -> bool) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
-        if entry.file_name().to_str().is_some_and(is_leftover) {
+        let name = entry.file_name();
+        if name.to_str().is_some_and(is_leftover) {
             remove_now(&entry.path())?;
-        } else if entry.file_type()?.is_dir() {
-            sweep(&entry.path())?;
+        } else if name.to_str().is_some_and(enters) && entry.file_type()?.is_dir() {
+            sweep_below(&entry.path(), |_| true)?;
         }
     }
     Ok(())

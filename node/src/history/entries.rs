@@ -23,10 +23,10 @@ pub struct History {
 
 impl History {
     /// Adds the events that are new, and drops old ones.
-    pub fn note_events(&self, now_ms: u64, seen: Vec<NodeEvent>) {
+    pub fn note_events(&self, seen: Vec<NodeEvent>) {
         let mut events = self.events.lock();
         events.add(seen);
-        events.prune(now_ms);
+        events.prune();
     }
 
     /// Oldest first.

@@ -1,7 +1,6 @@
 //! The events that this node has seen.
 
 use isthmus_advice::timeline::NodeEvent;
-use isthmus_api::HISTORY_SECONDS;
 use std::collections::BTreeMap;
 
 /// About 1 MiB.
@@ -23,10 +22,8 @@ impl Events {
         }
     }
 
-    /// Drops those that are too old or too many.
-    pub fn prune(&mut self, now_ms: u64) {
-        let oldest_ms = now_ms.saturating_sub(HISTORY_SECONDS * 1000);
-        self.0 = self.0.split_off(&(oldest_ms, 0));
+    /// Drops the oldest if there are too many. None goes for its age, because the clock may be wrong.
+    pub fn prune(&mut self) {
         while self.0.len() > EVENTS_MAX {
             self.0.pop_first();
         }
@@ -50,17 +47,14 @@ mod tests {
     }
 
     #[test]
-    fn an_event_is_kept_once_and_for_a_week_unless_there_are_too_many() {
+    fn an_event_is_kept_once_until_there_are_too_many() {
         let mut events = Events::default();
         // The second is the same event, after the link has forgotten when the node went down.
         events.add([back(10, 5), back(10, 0)]);
-        events.prune(HISTORY_SECONDS * 1000 + 10);
         assert_eq!(Vec::from_iter(events.0.values()), [&back(10, 5)]);
-        events.prune(HISTORY_SECONDS * 1000 + 11);
-        assert!(events.0.is_empty());
 
         events.add((0..5000).map(|at_ms| back(at_ms, 0)));
-        events.prune(5000);
+        events.prune();
         assert_eq!(events.0.values().next(), Some(&back(904, 0)));
     }
 }

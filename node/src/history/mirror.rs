@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 const PERIOD: Duration = Duration::from_secs(1);
 const ANSWER_WITHIN: Duration = Duration::from_secs(60);
 const RETRY_MAX: Duration = Duration::from_secs(30);
-/// Failed loads after which the files count as damaged. The first may have met the lock of the node's previous run.
+/// Failed loads after which the files count as damaged.
 const LOADS_MAX: u32 = 2;
 /// A batch ends with the entry that reaches this size.
 pub(super) const BATCH_BYTES: usize = 256 << 10;
@@ -39,7 +39,7 @@ pub async fn run(history: Arc<History>, data_dir: PathBuf) {
         let recreates = mirror.is_loaded || failed_loads >= LOADS_MAX;
         let Err(error) = mirror.use_process(&data_dir, recreates).await;
         failed_loads = match error.downcast_ref() {
-            Some(Failure::NoRoom) => 0,
+            Some(Failure::NoRoom | Failure::InUse) => 0,
             _ => failed_loads.saturating_add(1),
         };
         if begun.elapsed() > RETRY_MAX {
@@ -79,7 +79,12 @@ impl Mirror {
             .context("can't start its process")?;
         let failure = self.follow(&mut child).await;
         // On a hung disk, this waits until the disk answers. So there is never a second process.
-        child.kill().await?;
+        if timeout(PERIOD, child.kill()).await.is_err() {
+            tracing::warn!(
+                "the disk of the history of latencies and events does not answer: the history goes on in memory"
+            );
+        }
+        child.wait().await?;
         failure
     }
 

@@ -3,7 +3,8 @@
 use super::wire::{self, Batch, Entries, Failure, Reply};
 use anyhow::{Context, ensure};
 use rustix::process::{Signal, set_parent_process_death_signal};
-use std::io::{ErrorKind, Read, Write};
+use std::fs::{self, File, TryLockError};
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 const FOLDER: &str = "history";
@@ -32,10 +33,9 @@ pub fn run(options: &Options) -> anyhow::Result<()> {
     // The node's next start needs sled's lock at once.
     set_parent_process_death_signal(Some(Signal::KILL))?;
     if let Err(error) = serve(options) {
-        let failure = match check_room(&options.data_dir) {
-            Err(no_room) => no_room,
-            Ok(()) => Failure::Other(format!("{error:#}")),
-        };
+        let known = check_room(&options.data_dir).err().map(Ok);
+        let failure = (known.unwrap_or_else(|| error.downcast()))
+            .unwrap_or_else(|error| Failure::Other(format!("{error:#}")));
         send(&Err(failure))?;
     }
     Ok(())
@@ -68,47 +68,66 @@ fn check_room(data_dir: &Path) -> Result<(), Failure> {
     }
 }
 
-/// The folder is erased whenever the files are recreated, so it must hold nothing but sled's.
-fn check_owner(folder: &Path) -> anyhow::Result<()> {
-    let name = folder.display();
-    let entries = match std::fs::read_dir(folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        entries => entries.with_context(|| format!("{name} can't be used; move it away"))?,
-    };
-    for entry in entries {
+/// Lists sled's files. They are erased by their names, so the folder must hold no others.
+fn own_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let (name, mut files) = (folder.display(), Vec::new());
+    for entry in
+        fs::read_dir(folder).with_context(|| format!("{name} can't be used; move it away"))?
+    {
         let file = entry?.file_name().to_string_lossy().into_owned();
-        ensure!(
-            SLED_FILES.contains(&file.as_str()) || file.starts_with("snap."),
-            "{name} holds {file}, which is not the node's; move it away"
-        );
+        if SLED_FILES.contains(&file.as_str()) || file.starts_with("snap.") {
+            files.push(folder.join(file));
+        } else {
+            ensure!(
+                file == "lost+found",
+                "{name} holds {file}, which is not the node's; move it away"
+            );
+        }
     }
-    Ok(())
+    Ok(files)
 }
 
-struct Store(sled::Db);
+struct Store {
+    db: sled::Db,
+    /// On the folder. sled's own lock would go with an erased file.
+    _lock: File,
+}
 
 impl Store {
     fn open(data_dir: &Path, recreates: bool) -> anyhow::Result<Store> {
         let folder = data_dir.join(FOLDER);
-        check_owner(&folder)?;
-        if recreates || !folder.exists() {
+        if !folder.exists() {
             check_room(data_dir)?;
-            match std::fs::remove_dir_all(&folder) {
-                Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-                // Unlike sled, this does not bring back a data directory that is gone.
-                _ => std::fs::create_dir(&folder),
+            // Unlike sled, this does not bring back a data directory that is gone.
+            fs::create_dir(&folder)
+                .with_context(|| format!("can't create {}", folder.display()))?;
+        }
+        let (files, lock) = (own_files(&folder)?, File::open(&folder)?);
+        if let Err(TryLockError::WouldBlock) = lock.try_lock() {
+            return Err(Failure::InUse.into());
+        }
+        if recreates {
+            check_room(data_dir)?;
+            // The folder stays, because it may be a mount point or a link.
+            for file in files {
+                let removed = if file.is_dir() {
+                    fs::remove_dir_all(&file)
+                } else {
+                    fs::remove_file(&file)
+                };
+                removed.with_context(|| format!("can't erase {}", file.display()))?;
             }
-            .with_context(|| format!("can't create {}", folder.display()))?;
         }
         let config = sled::Config::new().path(folder).cache_capacity(CACHE_BYTES);
-        let store = Store(config.flush_every_ms(None).open()?);
+        let db = config.flush_every_ms(None).open()?;
+        let store = Store { db, _lock: lock };
         store.check_size()?;
         Ok(store)
     }
 
     fn entries(&self) -> sled::Result<Entries> {
         let owned = |(key, value): (sled::IVec, sled::IVec)| (key.to_vec(), value.to_vec());
-        self.0.iter().map(|entry| entry.map(owned)).collect()
+        self.db.iter().map(|entry| entry.map(owned)).collect()
     }
 
     fn apply(&self, batch: Batch) -> anyhow::Result<()> {
@@ -119,13 +138,13 @@ impl Store {
         for key in batch.removed {
             changes.remove(key);
         }
-        self.0.apply_batch(changes)?;
-        self.0.flush()?;
+        self.db.apply_batch(changes)?;
+        self.db.flush()?;
         self.check_size()
     }
 
     fn check_size(&self) -> anyhow::Result<()> {
-        let bytes = self.0.size_on_disk()?;
+        let bytes = self.db.size_on_disk()?;
         ensure!(
             bytes < RECREATE_AT_BYTES,
             "its files have grown to {} MiB",

@@ -23,6 +23,9 @@ pub enum Failure {
     /// The files may be intact.
     #[error("its disk is nearly full")]
     NoRoom,
+    /// The process of the node's previous run may still wait for the disk.
+    #[error("another process uses its files")]
+    InUse,
     #[error("{0}")]
     Other(String),
 }

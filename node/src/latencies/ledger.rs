@@ -84,7 +84,8 @@ impl Ledger {
         name_of: impl Fn(NodeId) -> Option<String>,
     ) -> Vec<LatencySeries> {
         let mut series = BTreeMap::<Subject, Vec<&Point>>::new();
-        let past = (self.samples.iter()).take_while(|(id, _)| id.at_seconds <= now_seconds);
+        let week = now_seconds.saturating_sub(HISTORY_SECONDS)..=now_seconds;
+        let past = (self.samples.iter()).filter(|(id, _)| week.contains(&id.at_seconds));
         for (subject, point) in past.flat_map(|(_, sample)| sample.of(volume)) {
             series.entry(*subject).or_default().push(point);
         }
@@ -158,8 +159,7 @@ impl Ledger {
                 self.samples.insert(SampleId { at_seconds, tier }, merged);
             }
         }
-        let oldest = now_seconds.saturating_sub(HISTORY_SECONDS);
-        self.samples.retain(|id, _| id.at_seconds >= oldest);
+        // No sample goes for its age, because the clock may be wrong.
         let mut ids = Vec::from_iter(self.ids());
         ids.sort_by_key(|id| id.at_seconds.abs_diff(now_seconds));
         for id in ids.iter().skip(SAMPLES_MAX) {

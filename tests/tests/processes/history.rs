@@ -191,6 +191,57 @@ fn on_a_nearly_full_disk_the_files_stay_and_are_written_again_once_there_is_room
     until_saved(&cluster, first_ms);
 }
 
+#[test]
+fn a_node_starts_while_its_history_folder_hangs() {
+    let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
+    let folder = Mounted(file(&cluster).parent().unwrap().to_owned());
+    wait_until("the files are there", SOON, || {
+        file(&cluster).exists().then_some(())
+    });
+    cluster.kill(A1);
+    let mut server = tool::command(None, 2 * SOON, "nbdfuse");
+    let nbdkit = ["--command", "nbdkit", "-s", "memory", "1M"];
+    let mut server = server.arg(&folder.0).args(nbdkit).spawn().unwrap();
+    wait_until("it is mounted", SOON, || {
+        folder.0.join("nbd").exists().then_some(())
+    });
+    let signal = |name| tool::run("pkill", &[name, "-P", &server.id().to_string()]);
+    signal("-STOP");
+    cluster.start_node(A1);
+    cluster.until_in_sync(SOON);
+    assert_served(&mut client(&cluster), 4096);
+    signal("-KILL");
+    server.wait().unwrap();
+}
+
+#[test]
+fn files_that_are_in_use_are_not_erased_and_a_linked_folder_stays_a_link() {
+    let mut cluster = Cluster::start(&Options::with_volume(16 << 20));
+    let at_ms = outage(&mut cluster);
+    until_saved(&cluster, at_ms);
+    cluster.kill(A1);
+    let (link, folder) = (
+        cluster.folder().join("a1/history"),
+        cluster.folder().join("elsewhere"),
+    );
+    fs::rename(&link, &folder).unwrap();
+    std::os::unix::fs::symlink(&folder, &link).unwrap();
+    fs::create_dir(folder.join("lost+found")).unwrap();
+
+    // As if the process of the previous run still waited for the disk.
+    let locks = [&folder, &file(&cluster)].map(|it| fs::File::open(it).unwrap());
+    locks.iter().for_each(|it| it.lock().unwrap());
+    cluster.start_node(A1);
+    pass(Duration::from_secs(5));
+    drop(locks);
+    until_listed(&cluster, at_ms);
+
+    fs::remove_file(file(&cluster)).unwrap();
+    tool::run("kill", &["-KILL", &processes(&cluster)[0]]);
+    until_saved(&cluster, at_ms);
+    assert!(link.is_symlink());
+}
+
 struct Mounted(PathBuf);
 
 impl Drop for Mounted {

@@ -331,11 +331,21 @@ fn what_a_crash_left_half_made_is_gone_after_the_next_start() {
     std::fs::create_dir_all(root.join("volumes/9.removing/x")).unwrap();
     std::fs::write(root.join("volumes/segment.creating"), [0; 100]).unwrap();
     std::fs::write(root.join("volumes/kept"), [0; 100]).unwrap();
+    let others = [
+        "journal/x.creating",
+        "raft-1/journal/x.removing",
+        "notes/x.creating",
+    ]
+    .map(|it| root.join(it));
+    others
+        .iter()
+        .for_each(|it| std::fs::create_dir_all(it).unwrap());
     drop(bench.disk);
     let (mut disk, _bell) = open(root);
     assert_eq!(disk.list("volumes").unwrap(), ["kept"]);
     assert!(!root.join("volumes/9.removing").exists());
     assert!(!root.join("volumes/segment.creating").exists());
+    assert_eq!(others.map(|it| it.exists()), [false, false, true]);
 }
 
 #[test]

@@ -26,7 +26,8 @@ fn points(ledger: &Ledger, volume: Option<u64>, now_seconds: u64) -> Vec<Latency
 }
 
 fn means(ledger: &Ledger, volume: Option<u64>) -> Vec<u32> {
-    let all = points(ledger, volume, u64::MAX);
+    let newest = ledger.ids().map(|it| it.at_seconds).max();
+    let all = points(ledger, volume, newest.unwrap_or(0));
     all.iter().map(|it| it.mean_us).collect()
 }
 
@@ -123,4 +124,13 @@ fn a_clock_that_goes_back_hides_samples_and_erases_none_until_the_limit() {
     }
     assert_eq!(ledger.samples.len(), SAMPLES_MAX);
     assert_eq!(points(&ledger, None, 0).len(), 1);
+}
+
+#[test]
+fn a_clock_that_jumps_ahead_for_a_while_erases_nothing() {
+    let mut ledger = Ledger::default();
+    add(&mut ledger, 100, (1, 50));
+    add(&mut ledger, 2 * HISTORY_SECONDS, (1, 70));
+    assert_eq!(means(&ledger, None), [70]);
+    assert_eq!(points(&ledger, None, 200)[0].mean_us, 50);
 }
