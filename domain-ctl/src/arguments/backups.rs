@@ -210,10 +210,10 @@ pub enum TakeOver {
 /// The arguments of `restore volume` for a restore from a backup.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "From a backup", group(
-    ArgGroup::new("of_backup").multiple(true).requires("repository").conflicts_with_all(["snapshot", "keep_as_is"])
-))]
+    ArgGroup::new("of_backup").multiple(true).requires("origin").conflicts_with_all(["snapshot", "keep_as_is"])
+), group(ArgGroup::new("origin").multiple(true).args(["repository", "backup"])))]
 pub struct FromBackup {
-    /// The repository to restore from
+    /// The repository to restore from; with --backup, by default the only one
     #[arg(long, value_name = "NAME", conflicts_with_all = ["snapshot", "keep_as_is"])]
     pub repository: Option<String>,
     /// The backup's ID, or latest, which is the default

@@ -71,7 +71,7 @@ pub enum Restore {
         #[arg(required_unless_present = "all", conflicts_with = "all")]
         name: Option<String>,
         /// The snapshot to restore
-        #[arg(long, value_name = "NAME", required_unless_present_any = ["keep_as_is", "repository"])]
+        #[arg(long, value_name = "NAME", required_unless_present_any = ["keep_as_is", "repository", "of_backup"])]
         snapshot: Option<String>,
         /// Let clients use a volume that may be half restored, and change no data
         #[arg(long, conflicts_with_all = ["snapshot", "force", "no_wait"])]

@@ -88,6 +88,10 @@ pub fn describe(client: &Client, name: String) -> Result<(), Failure> {
                 f64::from(it.check_read_per_mille) / 10.0
             ),
         };
+        let last_backup = it.newest_backup_ms.map_or_else(
+            || "none of a present volume; domain-ctl get backups lists all".to_owned(),
+            timestamp::to_the_second,
+        );
         let limit = it.bytes_per_second_max.map(|it| size::format(it) + "/s");
         let lines = [
             ("Name", Some(it.name.clone())),
@@ -101,7 +105,7 @@ pub fn describe(client: &Client, name: String) -> Result<(), Failure> {
                 (!writers.is_empty()).then(|| writers.join(", ")),
             ),
             ("Volumes", Some(format!("{} of this cluster", it.volumes))),
-            ("Last backup", Some(time(it.newest_backup_ms))),
+            ("Last backup", Some(last_backup)),
             ("Limit", limit),
             ("Checks", Some(checks)),
             ("Last check", Some(time(it.checked_ms))),

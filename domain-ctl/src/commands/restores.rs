@@ -17,7 +17,9 @@ pub fn run(client: &Client, what: Restore) -> Result<(), Failure> {
     match what {
         Restore::Volume {
             name, manner, from, ..
-        } if from.repository.is_some() => backups::restore(client, name, &from, &manner),
+        } if from.repository.is_some() || from.backup.is_some() => {
+            backups::restore(client, name, &from, &manner)
+        }
         Restore::Volume { name: None, .. } => Err(Failure::Usage("name a volume".to_owned())),
         Restore::Volume {
             name: Some(name),

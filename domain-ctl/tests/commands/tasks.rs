@@ -95,15 +95,19 @@ fn set_schedule_changes_only_the_given_settings_of_a_confirmed_plan() {
 }
 
 #[test]
-fn a_backup_never_guesses_among_repositories() {
+fn a_backup_or_a_restore_never_guesses_among_repositories() {
     let repository =
         |name| json!({"name": name, "url": "", "id": "", "created_ms": 0, "volumes": 0});
     let list = json!({"items": [repository("one"), repository("two")], "observed": observed(true)});
     let api = stand_in(&[("GET /v1/repositories", 200, list)]);
-    let output = run(&api.address, &words("backup volume db"));
-    assert!(
-        String::from_utf8_lossy(&output.stderr).contains("one of one, two"),
-        "{output:?}"
-    );
+    for (line, tip) in [
+        ("backup volume db", "one of one, two"),
+        ("restore volume db --backup latest", "one of one, two"),
+        ("restore volumes --all", "--repository <NAME>|--backup"),
+    ] {
+        let output = run(&api.address, &words(line));
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains(tip) && !said.contains("--snapshot"), "{said}");
+    }
     assert_eq!(posted(&api), Vec::<Value>::new());
 }

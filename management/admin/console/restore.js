@@ -59,9 +59,10 @@ export function restoreFrom(backup, volumes, offered = backup.volumes[0].name) {
     fields: (entered) => {
       const { saved, present, overwritten } = choice(entered);
       const labels = pairs(saved.labels);
-      const isBeside = originals(volumes)(backup, saved) || volumes.some((it) => it.name === saved.name);
+      const rivals = [originals(volumes)(backup, saved), volumes.find((it) => it.name === saved.name)];
+      const isBeside = rivals.some((it) => it && pairs(it.labels).some((pair) => labels.includes(pair)));
       const fate = isBeside ? 'It gets no labels, so it joins none of the original\'s schedules and protections.'
-        : `It gets the labels ${listed(labels)}, so schedules and protections may select it.`;
+        : `It gets the labels ${listed(labels)}, so schedules and protections may select it, unless an earlier restore has them.`;
       const hint = labels.length > 0 ? fate : undefined;
       return [
         ...backup.volumes.length > 1 ? [{ name: 'from', label: 'Volume', value: offered, options: backup.volumes.map((it) => [it.name, it.name]) }] : [],

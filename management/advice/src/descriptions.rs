@@ -1,7 +1,7 @@
 //! A volume's settings as a backup or a stream carries them, and the volume that another cluster makes of them.
 
 use isthmus_catalog::{
-    Catalog, DomainRole, Durability, NewVolume, OnPeerLoss, Placement, VolumePolicy,
+    Catalog, DomainRole, Durability, NewVolume, OnPeerLoss, Placement, VolumeIdentity, VolumePolicy,
 };
 use isthmus_engine::VolumeId;
 use isthmus_transfer::VolumeDescription;
@@ -51,21 +51,39 @@ pub fn describe(catalog: &Catalog, id: VolumeId, bytes: u64) -> Option<VolumeDes
     })
 }
 
-/// Takes the labels off a new volume if its original is in this cluster, so that it joins none of that one's schedules and
-/// protections. Returns a note for the user if it had any.
+/// Takes the labels off a new volume, so that schedules and protections do not select it beside its original or that one's replacement.
+/// Such a volume has one of the labels, and the original's name or an identity or origin that `is_original` accepts.
+///
+/// Returns a note for the user, unless the new volume simply takes the original's place.
 pub fn set_apart(
     catalog: &Catalog,
-    original: &str,
+    (original, is_original): (&str, impl Fn(VolumeIdentity) -> bool),
     name: &str,
     new: &mut NewVolume,
 ) -> Option<String> {
-    if new.labels.is_empty() || catalog.volumes.named(original).is_none() {
-        return None;
+    new.labels.first_key_value()?;
+    let rival = catalog.volumes.live().find(|(id, it)| {
+        let mut identities = catalog.identity(**id).into_iter().chain(it.restored_from);
+        (it.name == original || identities.any(&is_original))
+            && (new.labels.iter()).any(|(key, value)| it.labels.get(key) == Some(value))
+    });
+    let pairs = new
+        .labels
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"));
+    let labels = Vec::from_iter(pairs).join(" ").escape_debug().to_string();
+    match rival {
+        Some((_, rival)) => {
+            new.labels.clear();
+            Some(format!(
+                "volume {name} gets no labels, so that schedules and protections do not select it beside {}: to add them ({labels:.300}), use domain-ctl label volume {name}",
+                rival.name
+            ))
+        }
+        None => (name != original).then(|| {
+            format!("volume {name} gets the labels {labels:.300}, so schedules and protections may select it")
+        }),
     }
-    new.labels.clear();
-    Some(format!(
-        "volume {name} has none of the labels of {original}, so that it joins none of its schedules and protections: to add them, use domain-ctl label volume {name}"
-    ))
 }
 
 /// The volume `name` with the described settings, and a note for each setting that this cluster can't apply.

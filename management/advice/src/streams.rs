@@ -6,7 +6,7 @@ use crate::snapshots::names;
 use isthmus_api::{ApiError, ExportSnapshot};
 use isthmus_catalog::{
     Catalog, Destination, DomainRole, ExportJob, IntakePlan, IntakeSource, Level, PlannedVolume,
-    Provenance,
+    Provenance, VolumeIdentity,
 };
 use isthmus_control::schedules::calendar::parse_run_name;
 use isthmus_control::time::SKEW_MS;
@@ -105,9 +105,15 @@ pub fn import(
     let (destination, notes) = match (found, &header.base) {
         (None, None) => {
             let (mut new, mut notes) = descriptions::new_volume(catalog, name, &header.volume);
+            let point = &header.snapshot;
+            // A cluster that was installed again uses its volumes' ids again.
+            let is_original = |it: VolumeIdentity| {
+                (it.cluster_id, it.volume_id) == (point.identity.cluster_id, point.volume_id)
+                    && point.taken_ms.is_some_and(|ms| it.created_ms <= ms)
+            };
             notes.extend(descriptions::set_apart(
                 catalog,
-                &header.volume.name,
+                (&header.volume.name, is_original),
                 name,
                 &mut new,
             ));

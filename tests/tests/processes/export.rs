@@ -46,7 +46,7 @@ pub fn export(cluster: &Cluster, arguments: &str) -> Vec<u8> {
     .unwrap()
 }
 
-fn import(cluster: &Cluster, arguments: &str, stream: &[u8]) -> Result<Vec<u8>, String> {
+pub fn import(cluster: &Cluster, arguments: &str, stream: &[u8]) -> Result<Vec<u8>, String> {
     let mut child = start(cluster, &[Node::B1], &format!("import volume {arguments}"));
     // A command that is refused does not read all of it.
     let _ = child.stdin.take().unwrap().write_all(stream);

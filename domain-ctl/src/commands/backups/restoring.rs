@@ -3,7 +3,7 @@
 use crate::arguments::RestoreManner;
 use crate::arguments::backups::FromBackup;
 use crate::client::Client;
-use crate::commands::{jobs, some_of};
+use crate::commands::{jobs, repositories, some_of};
 use crate::failure::Failure;
 use crate::{output, table, timestamp};
 use isthmus_api::{
@@ -39,7 +39,7 @@ pub fn restore(
     from: &FromBackup,
     manner: &RestoreManner,
 ) -> Result<(), Failure> {
-    let repository = from.repository.as_deref().unwrap_or_default();
+    let repository = &repositories::named_or_only(client, from.repository.clone())?;
     let restorer = Restorer {
         client,
         repository,

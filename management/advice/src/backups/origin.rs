@@ -235,14 +235,6 @@ impl Version<'_> {
             && is_as_old
     }
 
-    /// The name that its volume has now, if that is in this cluster; else the name in the backup.
-    pub fn current_name<'a>(&'a self, catalog: &'a Catalog) -> &'a str {
-        let id = VolumeId(self.identity().volume_id);
-        let found = catalog.volumes.get(&id);
-        let live = found.filter(|it| it.deletion.is_none() && self.is_of_volume(catalog, id));
-        live.map_or(&self.volume.name, |it| &it.name)
-    }
-
     /// A far copy had an identity of its own until it got its original's.
     fn is_of_volume(&self, catalog: &Catalog, id: VolumeId) -> bool {
         let local = catalog.volumes.get(&id).map(|it| VolumeIdentity {

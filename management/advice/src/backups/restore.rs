@@ -7,7 +7,9 @@ use crate::rejection::Rejection;
 use isthmus_api::{
     ApiError, BackupChoice, BackupList, BackupRestoreBegun, BackupVolume, RestoreBackup, timestamp,
 };
-use isthmus_catalog::{Catalog, Destination, IntakePlan, IntakeSource, JobId, PlannedVolume};
+use isthmus_catalog::{
+    Catalog, Destination, IntakePlan, IntakeSource, JobId, PlannedVolume, VolumeIdentity,
+};
 use isthmus_transfer::VolumeDescription;
 use std::collections::BTreeMap;
 
@@ -121,7 +123,10 @@ pub(super) fn from_versions(
                 let (mut volume, remarks) = descriptions::new_volume(catalog, name, &description);
                 notes.extend(remarks);
                 if target.labels.is_none() {
-                    let original = version.current_name(catalog);
+                    let own = version.identity();
+                    let is_original =
+                        |it: VolumeIdentity| it.volume_id == own.volume_id && version.is_of(it);
+                    let original = (source.name.as_str(), is_original);
                     notes.extend(descriptions::set_apart(
                         catalog,
                         original,

@@ -1,6 +1,7 @@
 //! Which backups count as the newest, and which ones keep rules spare.
 
 use super::store::*;
+use crate::processes::export::{export, import};
 use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{Backup, ObservedJob};
 use tests::cluster::{Cluster, Options};
@@ -160,6 +161,25 @@ fn a_copy_beside_its_original_gets_none_of_its_labels_and_a_replacement_gets_all
     assert_eq!(["old", "beside", "db"].map(labels), [2, 0, 0]);
 
     run("delete volume old db beside --now --yes");
+    assert_says(
+        &run("describe repository offsite"),
+        "none of a present volume",
+    );
     run("restore volume db --repository offsite");
     assert_eq!(labels("db"), 2);
+
+    // A namesake without the labels is no rival. A replacement under another name is one.
+    run("delete volume db --now --yes");
+    run("create volume db --size 1MiB");
+    let said = cluster.domain_ctl(&restore("new", &["--volume", "db"]));
+    assert_says(&said.complaints, "gets the labels app=shop tier=gold");
+    run("restore volume scratch --backup latest --volume db");
+    assert_eq!(["new", "scratch"].map(labels), [2, 0]);
+
+    run("create snapshot now --volume new");
+    let stream = export(&cluster, "now");
+    run("delete volume new");
+    run("undelete volume new --as renamed");
+    import(&cluster, "imported", &stream).unwrap();
+    assert_eq!(labels("imported"), 0);
 }
