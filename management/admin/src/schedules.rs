@@ -103,8 +103,17 @@ async fn set(api: &Api, call: &Call, wanted: CreateSchedule, replaces: bool) -> 
     let (known, at_ms) = (Arc::clone(&catalog), cause.at_ms);
     let checked = spawn_blocking(move || plan::checked(wanted.plan, &known, at_ms)).await;
     let plan = Box::new(checked.map_err(|_| Unavailable("this node is stopping".to_owned()))??);
+    // A schedule goes on without a named volume that is gone, so that name does not block other changes.
+    let before = catalog
+        .schedules
+        .get(&wanted.name)
+        .map(|it| &it.plan.subjects);
+    let is_known = |name: &String| {
+        catalog.volumes.named(name).is_some()
+            || matches!(before, Some(Subjects::Named(it)) if it.contains(name))
+    };
     if let (Subjects::Named(names), None) = (&plan.subjects, earlier(&catalog, id))
-        && let Some(name) = names.iter().find(|it| catalog.volumes.named(it).is_none())
+        && let Some(name) = names.iter().find(|it| !is_known(it))
     {
         return Err(HttpError::not_found(format!(
             "volume {name:.100} not found"

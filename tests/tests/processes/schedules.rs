@@ -82,3 +82,16 @@ fn a_schedule_keeps_its_last_snapshots_through_a_wrong_clock_and_the_loss_of_a_s
     let newest = newest.map(|run| (run.snapshot.as_deref().unwrap(), 2));
     assert_eq!(kept, newest.chain([("by-hand", 1)]).collect());
 }
+
+#[test]
+fn a_schedule_can_be_changed_while_one_of_its_volumes_is_gone() {
+    let cluster = Cluster::start(&Options::with_volume(1 << 20).and_volume("wal", 1 << 20, &[]));
+    let words = |line: &'static str| Vec::from_iter(line.split(' '));
+    cluster.done(&words(
+        "create schedule daily --cron @yearly --volume demo --volume wal",
+    ));
+    cluster.done(&words("delete volume wal"));
+    cluster.done(&words("set schedule daily --keep 5"));
+    let said = cluster.refused(&words("set schedule daily --volume wal --volume typo"));
+    assert!(said.contains("volume typo not found"), "{said}");
+}
