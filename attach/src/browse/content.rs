@@ -162,6 +162,9 @@ impl Mounter<'_> {
                 fs::remove_dir(&folder)?;
             }
         }
+        if self.mounted.is_empty() && skipped.is_empty() {
+            bail!("its partition table is empty");
+        }
         if self.mounted.is_empty() {
             bail!(
                 "none of its partitions can be mounted. {}",

@@ -12,6 +12,9 @@ use std::path::{Path, PathBuf};
 use tests::tool;
 
 const MEBI: u64 = MIB as u64;
+/// Partition types.
+const LINUX: u8 = 0x83;
+const EXTENDED: u8 = 0x05;
 
 /// An image file whose file systems stay mounted. So its copies are dirty, and have the UUIDs of mounted file systems.
 struct Disk {
@@ -46,18 +49,18 @@ impl Disk {
         folder
     }
 
-    /// Writes an MBR. The ranges are in MiB.
-    fn partition(&self, sector_bytes: u64, ranges: &[(u64, u64)]) {
+    /// Writes an MBR, or the table of an extended partition. The ranges are in MiB from `offset`.
+    fn write_table(&self, offset: u64, sector_bytes: u64, kind: u8, ranges: &[(u64, u64)]) {
         let mut table = [0; 66];
         for (entry, (start, size)) in table.chunks_mut(16).zip(ranges) {
             let sectors = |mib: u64| ((mib * MEBI / sector_bytes) as u32).to_le_bytes();
             entry.copy_from_slice(
-                &[[0; 4], [0x83, 0, 0, 0], sectors(*start), sectors(*size)].concat(),
+                &[[0; 4], [kind, 0, 0, 0], sectors(*start), sectors(*size)].concat(),
             );
         }
         table[64..].copy_from_slice(&[0x55, 0xaa]);
         let file = File::options().write(true).open(&self.file).unwrap();
-        file.write_all_at(&table, 446).unwrap();
+        file.write_all_at(&table, offset + 446).unwrap();
     }
 
     fn copy_to(&self, cluster: &Cluster) {
@@ -130,16 +133,22 @@ fn dirty_partitions_of_a_snapshot_are_mounted_read_only_and_survive_a_nodes_deat
     assert!(!nowhere.exists() && holds(&cluster) == 0);
     let full = blank.replace(text(&nowhere), text(cluster.folder()));
     assert_says(&refused(&cluster, &full), "it is not empty");
+    fs::create_dir(&nowhere).unwrap();
+    let rival = File::open(&nowhere).unwrap();
+    rival.lock().unwrap();
+    assert_says(&refused(&cluster, &blank), "another command is mounting");
+    drop(rival);
+    fs::remove_dir(&nowhere).unwrap();
 
     let mut disk = Disk::new(&cluster, 340 * MEBI);
     let ranges = [(1, 16), (17, 1), (20, 320)];
-    disk.partition(512, &ranges);
+    disk.write_table(0, 512, LINUX, &ranges);
     save(disk.format("ext4", ranges[0]).join("note"), b"of ext4");
     save(disk.format("xfs", ranges[2]).join("large"), &noise(3 * MIB));
     disk.copy_to(&cluster);
     run(&cluster, "create snapshot monday --volume demo");
     let before = hash_of(&cluster, Node::A1, "demo@monday", 17 * MEBI);
-    disk.partition(4096, &ranges);
+    disk.write_table(0, 4096, LINUX, &ranges);
     disk.copy_to(&cluster);
     run(&cluster, "create snapshot tuesday --volume demo");
 
@@ -271,4 +280,28 @@ fn an_older_far_point_is_mounted_at_the_receiver_while_points_arrive() {
     assert_eq!(fs::read(old.0.join("note")).unwrap(), b"first");
     assert_eq!(unmount(far, &old), "");
     until(far, |it| it.points.len() == 2);
+}
+
+#[test]
+fn a_logical_partition_is_mounted_and_its_container_is_not_mentioned() {
+    let cluster = Cluster::start(&Options::with_volume(20 * MEBI));
+    let mut disk = Disk::new(&cluster, 20 * MEBI);
+    disk.write_table(0, 512, LINUX, &[]);
+    disk.copy_to(&cluster);
+    run(&cluster, "create snapshot empty --volume demo");
+    let line = format!(
+        "mount volume demo {}/old --snapshot empty",
+        text(cluster.folder())
+    );
+    assert_says(&refused(&cluster, &line), "its partition table is empty");
+
+    disk.write_table(0, 512, EXTENDED, &[(1, 19)]);
+    disk.write_table(MEBI, 512, LINUX, &[(1, 16)]);
+    save(disk.format("ext4", (2, 16)).join("note"), b"logical");
+    disk.copy_to(&cluster);
+    run(&cluster, "create snapshot monday --volume demo");
+    let (old, report) = mount(&cluster, "--snapshot monday");
+    assert_eq!(fs::read(old.0.join("p5/note")).unwrap(), b"logical");
+    assert_eq!(report["notes"].as_array().unwrap().len(), 0, "{report}");
+    unmount(&cluster, &old);
 }
