@@ -17,7 +17,7 @@ pub struct SetCluster {
     /// Refuse to provision more than this share of a site's disks
     #[arg(long, value_name = "PERCENT|off", value_parser = percent_or_off, group = "change")]
     pub overcommit_limit: Option<u32>,
-    /// Who deactivates a lost site: you, or the cluster; configuration leaves it to [failover] in the nodes' files
+    /// The failover policy; configuration leaves it to [failover] in the nodes' files
     #[arg(long, value_name = "POLICY", value_parser = ["manual", "automatic", "configuration"], group = "change")]
     pub failover: Option<String>,
     /// Fail over automatically once a site has been silent for this long, 3s to 1h

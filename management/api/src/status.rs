@@ -226,7 +226,7 @@ pub struct Status {
     /// The nodes in maintenance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub maintenance: Vec<crate::Maintenance>,
-    /// Who deactivates a lost site; omitted while the node that decides it runs an older version.
+    /// The failover policy; omitted while the node that decides it runs an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<crate::FailoverSettings>,
     /// When this was observed, and whether a majority confirmed it.

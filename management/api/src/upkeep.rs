@@ -12,7 +12,7 @@ pub struct ClusterSettings {
     pub rebuild_after_seconds: u32,
     /// The most that a site may have provisioned, in percent of its disks; 0 for no limit.
     pub overcommit_limit_percent: u32,
-    /// Who deactivates a lost site; omitted while the node that decides it runs an older version.
+    /// The failover policy; omitted while the node that decides it runs an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<FailoverSettings>,
     /// When this was observed, and whether a majority confirmed it.
@@ -66,7 +66,7 @@ pub struct ChangeSettings {
     pub rebuild_after_seconds: Option<u32>,
     /// From 10 to 100,000; 0 removes the limit.
     pub overcommit_limit_percent: Option<u32>,
-    /// Who deactivates a lost site. This and the next two need level 4, and override `[failover]` in the nodes' configuration.
+    /// The failover policy. This and the next two need level 4, and override `[failover]` in the nodes' configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<FailoverChoice>,
     /// How long a site must be silent before an automatic failover; from 3 to 3,600.
