@@ -53,6 +53,7 @@ mod scrub;
 mod service;
 mod settings;
 mod snapshots;
+mod soak;
 mod upkeep;
 mod verdict;
 mod walkthrough;
