@@ -2,11 +2,12 @@
 
 use super::World;
 use crate::processes::far::steps::{Cluster, Node, run};
+use isthmus_catalog::Catalog;
 use std::collections::BTreeMap;
 use std::fs;
 use tests::scratch::allocated_bytes;
 
-/// Bounded lists, such as the audit trail, are still filling in a shorter run.
+/// Caches and bounded lists are still filling in a shorter run.
 const ROUNDS_MIN: usize = 90;
 const GROWTH_PERCENT_MAX: u64 = 10;
 
@@ -28,15 +29,21 @@ impl Usage {
         }
     }
 
-    /// Compares the medians of the run's last two thirds.
+    /// Compares the run's last two thirds.
     pub fn assert_level(&self) {
         let mut growing = Vec::new();
         for (name, samples) in &self.0 {
             let thirds = samples.chunks(samples.len().div_ceil(3));
-            let medians = Vec::from_iter(thirds.map(median));
-            println!("{name}: medians of the thirds {medians:?}");
+            // Files are closed between jobs, so their median depends on the moments of the samples.
+            let level = if name.ends_with("files") {
+                peak
+            } else {
+                median
+            };
+            let levels = Vec::from_iter(thirds.map(level));
+            println!("{name}: in each third {levels:?}");
             if samples.len() >= ROUNDS_MIN
-                && medians[2] * 100 > medians[1] * (100 + GROWTH_PERCENT_MAX)
+                && levels[2] * 100 > levels[1] * (100 + GROWTH_PERCENT_MAX)
             {
                 growing.push(name);
             }
@@ -51,13 +58,6 @@ fn of_cluster(cluster: &Cluster) -> [(&'static str, u64); 5] {
     let status = fs::read_to_string(format!("{process}/status")).unwrap();
     let mut words = status.split_whitespace().skip_while(|it| *it != "RssAnon:");
     let memory_kib: u64 = words.nth(1).unwrap().parse().unwrap();
-    let catalog = cluster.folder().join("catalog.json");
-    run(
-        cluster,
-        &format!("kvdb snapshot save {}", catalog.display()),
-    );
-    let catalog_bytes = catalog.metadata().unwrap().len();
-    fs::remove_file(catalog).unwrap();
     [
         ("memory MiB", memory_kib >> 10),
         ("files", count("fd")),
@@ -66,8 +66,27 @@ fn of_cluster(cluster: &Cluster) -> [(&'static str, u64); 5] {
             "disk MiB",
             allocated_bytes(&cluster.folder().join("a1")) >> 20,
         ),
-        ("catalog KiB", catalog_bytes >> 10),
+        ("catalog KiB", catalog_bytes(cluster) >> 10),
     ]
+}
+
+/// Without the audit trail, which takes hours to reach its fixed limit.
+fn catalog_bytes(cluster: &Cluster) -> u64 {
+    let file = cluster.folder().join("catalog.json");
+    run(cluster, &format!("kvdb snapshot save {}", file.display()));
+    let saved: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    fs::remove_file(file).unwrap();
+    let hex = saved["catalog"].as_str().unwrap();
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+    let mut catalog =
+        Catalog::decode(&Vec::from_iter((0..hex.len()).step_by(2).map(byte))).unwrap();
+    assert!(catalog.audit.len() <= Catalog::AUDIT_MAX);
+    catalog.audit.clear();
+    catalog.encode().unwrap().len() as u64
+}
+
+fn peak(samples: &[u64]) -> u64 {
+    *samples.iter().max().unwrap()
 }
 
 fn median(samples: &[u64]) -> u64 {
