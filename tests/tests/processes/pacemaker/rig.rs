@@ -86,13 +86,13 @@ impl Rig {
         for host in &self.hosts {
             host.run(&format!("cp ../a1/prod/{}.tar .", host.name));
             host.run(&page("start/install", "node").replace("a1", host.name));
-            host.run(&page(PAGE, "policy"));
             host.run(
                 "cp ../pacemaker/corosync.conf /etc/corosync; cp ../pacemaker/fence /usr/sbin/fence_test",
             );
             start_pacemaker(host);
         }
         a1.until("domain-ctl status | grep ^OK");
+        a1.run(&page(PAGE, "policy"));
         a1.run(&with_installed_postgres(a1, "database"));
         a1.run(
             "mount $(isthmusd attach db) /srv/db
