@@ -106,6 +106,7 @@ impl Store {
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             return Err(Failure::InUse.into());
         }
+        isthmus_disk::modes::tighten(&folder, |_| true);
         if recreates {
             check_room(data_dir)?;
             // The folder stays, because it may be a mount point or a link.
