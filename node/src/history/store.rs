@@ -2,6 +2,7 @@
 
 use super::wire::{self, Batch, Entries, Failure, Reply};
 use anyhow::{Context, ensure};
+use rustix::fs::statvfs;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use std::fs::{self, File, TryLockError};
 use std::io::{Read, Write};
@@ -61,8 +62,9 @@ fn send(reply: &Reply) -> anyhow::Result<()> {
     Ok(output.flush()?)
 }
 
+/// The folder may be on another disk than the data directory.
 fn check_room(data_dir: &Path) -> Result<(), Failure> {
-    match rustix::fs::statvfs(data_dir) {
+    match statvfs(data_dir.join(FOLDER)).or_else(|_| statvfs(data_dir)) {
         Ok(disk) if disk.f_bavail.saturating_mul(disk.f_frsize) < BYTES_MAX => Err(Failure::NoRoom),
         _ => Ok(()),
     }

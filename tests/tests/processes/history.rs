@@ -4,7 +4,7 @@ use crate::processes::limits::{assert_served, client};
 use crate::processes::rounds::{DEMO, SOON};
 use isthmus_api::{EventList, LatencyKind, LatencyList, SeenKind};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tests::Node::{self, A1, B1, W1};
 use tests::cluster::{Cluster, Options};
@@ -143,12 +143,31 @@ fn a_folder_with_other_files_is_never_erased() {
     until_saved(&cluster, at_ms);
     let notes = file(&cluster).with_file_name("notes.txt");
     fs::write(&notes, "mine").unwrap();
-    let data_dir = notes.ancestors().nth(2).unwrap().to_str().unwrap();
-    let isthmusd = tests::binaries::isthmusd();
-    let arguments = ["history-store", data_dir, "--recreate"];
-    let said = tool::attempt(isthmusd.to_str().unwrap(), &arguments).stdout;
-    assert!(String::from_utf8_lossy(&said).contains("holds notes.txt"));
+    assert!(recreate(&cluster.folder().join("a1")).contains("holds notes.txt"));
     assert_eq!(fs::read_to_string(notes).unwrap(), "mine");
+}
+
+#[test]
+fn a_folder_on_its_own_disk_is_not_written_while_that_disk_is_nearly_full() {
+    let data_dir = tempfile::tempdir().unwrap();
+    let folder = Mounted(data_dir.path().join("history"));
+    fs::create_dir(&folder.0).unwrap();
+    let place = folder.0.to_str().unwrap();
+    tool::run("mount", &["-t", "tmpfs", "-o", "size=48m", "none", place]);
+    recreate(data_dir.path());
+    assert!(!folder.0.join("db").exists());
+
+    tool::run("mount", &["-o", "remount,size=128m", place]);
+    recreate(data_dir.path());
+    assert!(folder.0.join("db").exists());
+}
+
+/// Runs a history process that has no input, and returns its output.
+fn recreate(data_dir: &Path) -> String {
+    let isthmusd = tests::binaries::isthmusd();
+    let arguments = ["history-store", data_dir.to_str().unwrap(), "--recreate"];
+    let said = tool::attempt(isthmusd.to_str().unwrap(), &arguments).stdout;
+    String::from_utf8_lossy(&said).into_owned()
 }
 
 #[test]
