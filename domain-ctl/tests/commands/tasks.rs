@@ -21,6 +21,8 @@ fn a_wrong_guess_is_answered_with_the_right_command() {
     let api = stand_in(&[]);
     for (line, tip) in [
         ("failover site-a", "deactivate site SITE"),
+        ("drill site site-b", "drill SITE"),
+        ("drill repository offsite", "--repository NAME"),
         ("attach volume db", "isthmusd attach NAME"),
         ("create backup db", "backup volume NAME"),
         ("-o json delete token oncall", "revoke NAME"),

@@ -103,13 +103,21 @@ const GUESSES: [(&str, &str, &str); 20] = [
 ];
 const SCRUB: &str =
     "`domain-ctl scrub volume NAME` starts a scrub, and `domain-ctl describe volume NAME` shows it";
+const DRILL: &str = "`domain-ctl drill SITE` drills a site; for other copies, use `--protection NAME` or `--repository NAME`, and for one volume, add `--volume NAME`";
 
 /// Replaces clap's similar words with a tip, if there is one for this process's arguments.
 pub fn with_tip(mut error: clap::Error) -> clap::Error {
-    if let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
-        && error.kind() == ErrorKind::InvalidSubcommand
-        && let Some(tip) = tip(unknown)
-    {
+    let unknown = |kind| error.get(kind).map(ContextValue::to_string);
+    let tip = match error.kind() {
+        ErrorKind::InvalidSubcommand => {
+            unknown(ContextKind::InvalidSubcommand).and_then(|it| tip(&it))
+        }
+        ErrorKind::UnknownArgument => unknown(ContextKind::InvalidArg)
+            .filter(|it| !it.starts_with('-') && drills_a_noun())
+            .map(|_| DRILL),
+        _ => None,
+    };
+    if let Some(tip) = tip {
         error.remove(ContextKind::SuggestedSubcommand);
         let tip = ContextValue::StyledStrs(vec![tip.into()]);
         error.insert(ContextKind::Suggested, tip);
@@ -132,4 +140,20 @@ fn tip(unknown: &str) -> Option<&'static str> {
         _ => follows(verbs) && (words.is_empty() || is_among(words)),
     });
     found.map(|(.., tip)| *tip)
+}
+
+/// Most verbs take a noun before the name, but `drill` does not.
+fn drills_a_noun() -> bool {
+    let nouns = [
+        "site",
+        "clusterdomain",
+        "protection",
+        "repository",
+        "backup",
+        "volume",
+    ];
+    let mut after = std::env::args_os().skip_while(|it| it != "drill").skip(1);
+    after
+        .next()
+        .is_some_and(|it| nouns.iter().any(|noun| it == *noun))
 }
