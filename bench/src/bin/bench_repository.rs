@@ -2,13 +2,16 @@
 //!
 //! A first cluster writes 10 backups of 200 volumes. Their snapshot and index files are then encrypted again under new names, until there
 //! are 1,000 of each. Prints a table in Markdown.
+//!
+//! `bench-repository ext4` or `xfs` instead gets one small file back from a backup of 10 GiB. That needs root and 30 GiB of disk.
 
 use anyhow::{Context, anyhow, ensure};
+use bench::device::Device;
 use bench::{growth, volumes};
 use isthmus_repository_key::Key;
 use ring::digest::{SHA256, digest};
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -27,6 +30,9 @@ const VOLUME_BYTES: u64 = 64 << 20;
 const THIN_VOLUMES: usize = 256;
 const THIN_BYTES: u64 = 1 << 40;
 const WRITE_BYTES: usize = 64 << 10;
+const FILES: usize = 9000;
+const FILE_BYTES: u64 = 1 << 20;
+const NOTE: &str = "folder-42/note";
 const PATIENCE: Duration = Duration::from_secs(1800);
 const SAMPLE_PERIOD: Duration = Duration::from_millis(10);
 
@@ -37,6 +43,9 @@ struct Bench {
 }
 
 fn main() -> anyhow::Result<()> {
+    if let Some(file_system) = std::env::args().nth(1) {
+        return one_file(prepare()?.path(), &file_system);
+    }
     println!("| Job | Seconds | Requests | Largest node before, MiB | At most, MiB |");
     println!("| --- | ---: | ---: | ---: | ---: |");
     many_backups(prepare()?.path())?;
@@ -148,6 +157,61 @@ fn thin_volumes(folder: &Path) -> anyhow::Result<()> {
         ensure!(found == expected, "a restored volume has other data");
     }
     Ok(())
+}
+
+fn one_file(folder: &Path, file_system: &str) -> anyhow::Result<()> {
+    let place = folder.join("mounted");
+    let name = place.to_str().context("TMPDIR is not UTF-8")?;
+    back_up_files(folder, file_system, name)?;
+    println!("| Backup of {file_system} | Seconds | Requests | Downloaded, MiB |");
+    println!("| --- | ---: | ---: | ---: |");
+    for (state, flag) in [("In use", " --previous 1"), ("Unmounted", "")] {
+        let Bench { cluster, server } = &Bench::start(folder)?;
+        server.faults().requests = 0;
+        server.faults().downloaded_bytes = 0;
+        let begun = Instant::now();
+        run(
+            cluster,
+            &format!("mount volume files {name} --backup latest{flag}"),
+        )?;
+        let found = fs::read_to_string(place.join(NOTE));
+        let seconds = begun.elapsed().as_secs_f64();
+        run(cluster, &format!("unmount {name}"))?;
+        ensure!(found? == NOTE, "the file has other content");
+        let counts = server.faults();
+        let mib = counts.downloaded_bytes as f64 / f64::from(1 << 20);
+        println!(
+            "| {state} | {seconds:.1} | {} | {mib:.1} |",
+            counts.requests
+        );
+    }
+    Ok(())
+}
+
+/// Fills a volume with random files, and backs it up before and after it is unmounted.
+fn back_up_files(folder: &Path, file_system: &str, place: &str) -> anyhow::Result<()> {
+    let url = format!("file://{}/bucket/r", folder.display());
+    let cluster = start_cluster(folder, &["--url", &url]);
+    run(&cluster, "create volume files --size 10GiB")?;
+    let device = Device::attached(&cluster, "files")?;
+    tool::run(&format!("mkfs.{file_system}"), &["-q", &device.path]);
+    tool::run("mount", &["--mkdir", &device.path, place]);
+    let back_up = || run(&cluster, "backup volume files --limit none --wait");
+    let in_use = write_files(Path::new(place)).and_then(|()| back_up());
+    tool::run("umount", &[place]);
+    in_use.and_then(|()| back_up())
+}
+
+fn write_files(place: &Path) -> anyhow::Result<()> {
+    let random = File::open("/dev/urandom")?;
+    for number in 0..FILES {
+        let folder = place.join(format!("folder-{}", number / 100));
+        fs::create_dir_all(&folder)?;
+        let mut file = File::create(folder.join(number.to_string()))?;
+        io::copy(&mut (&random).take(FILE_BYTES), &mut file)?;
+    }
+    fs::write(place.join(NOTE), NOTE)?;
+    Ok(rustix::fs::syncfs(File::open(place)?)?)
 }
 
 impl Bench {
