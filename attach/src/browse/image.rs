@@ -1,5 +1,6 @@
 //! Serves an image as one writable file, by FUSE.
 
+use super::cache::Cache;
 use super::overlay::Overlay;
 use fuser::{
     Errno, FileAttr, FileHandle, FileType, Filesystem, INodeNo, InitFlags, KernelConfig, LockOwner,
@@ -27,7 +28,10 @@ pub trait Source: Sync {
     /// Its size.
     fn bytes(&self) -> u64;
 
-    /// Reads a range within a bounded time; none for an I/O error.
+    /// Tries once to read a range of up to 512 KiB, and logs no failure.
+    fn try_read(&self, offset: u64, length: u64) -> Option<Vec<u8>>;
+
+    /// Reads a range after a failed try, within a bounded time; none for an I/O error.
     fn read(&self, offset: u64, length: u64) -> Option<Vec<u8>>;
 
     /// Tells the user why a request has failed.
@@ -76,11 +80,13 @@ pub fn serve(
     let session = fuser::Session::new(image, at, &config);
     let session = session.map_err(about("this machine can't use FUSE".to_owned()))?;
     let work = Mutex::new(work);
+    let cache = Cache::new(source.bytes(), |at, length| source.try_read(at, length));
+    let read = |at, length| cache.read(at, length).or_else(|| source.read(at, length));
     thread::scope(|scope| {
         for _ in 0..READERS {
             scope.spawn(|| {
                 let next = || work.lock().recv().ok();
-                std::iter::from_fn(next).for_each(|it| answer(source, &overlay, it));
+                std::iter::from_fn(next).for_each(|it| answer(source, read, &overlay, it));
             });
         }
         on_mounted();
@@ -94,17 +100,19 @@ pub fn hide(at: &Path) {
     let _ = rustix::mount::unmount(at, UnmountFlags::DETACH);
 }
 
-fn answer(source: &impl Source, overlay: &Mutex<Overlay>, work: Work) {
+fn answer(
+    source: &impl Source,
+    read: impl Fn(u64, u64) -> Option<Vec<u8>>,
+    overlay: &Mutex<Overlay>,
+    work: Work,
+) {
     let (offset, length, reply) = match work {
         Work::Read(offset, length, reply) => (offset, length, reply),
         Work::Log(problem) => return source.log(&problem),
     };
     let start = offset - offset % BLOCK_BYTES;
     let whole = (offset + length).next_multiple_of(BLOCK_BYTES) - start;
-    let Some(mut data) = source
-        .read(start, whole)
-        .filter(|it| it.len() as u64 == whole)
-    else {
+    let Some(mut data) = read(start, whole).filter(|it| it.len() as u64 == whole) else {
         return reply.error(Errno::EIO);
     };
     match overlay.lock().apply(start, &mut data) {

@@ -8,7 +8,7 @@ mod dates;
 mod evidence;
 mod interruptions;
 mod receiver;
-mod recovery;
+pub mod recovery;
 mod region;
 mod relocation;
 mod rights;

@@ -1,6 +1,7 @@
 //! `domain-ctl mount` and `unmount`. LUKS needs dm-crypt, and is in `tests/guest/encryption`.
 
 use crate::processes::backups::store::{Store, back_up};
+use crate::processes::far::recovery::with_bad_block;
 use crate::processes::far::steps::*;
 use crate::processes::limits::Mounted;
 use isthmus_api::SnapshotList;
@@ -304,4 +305,21 @@ fn a_logical_partition_is_mounted_and_its_container_is_not_mentioned() {
     assert_eq!(fs::read(old.0.join("p5/note")).unwrap(), b"logical");
     assert_eq!(report["notes"].as_array().unwrap().len(), 0, "{report}");
     unmount(&cluster, &old);
+}
+
+#[test]
+fn a_bad_block_does_not_spoil_its_neighbours() {
+    let (Pair { near, far }, _) = &with_bad_block(false);
+    let mut source = tests::verify::open(&near.nbd(Node::A1), DEMO, SOON);
+    let (raw, _) = mount(far, "--point latest --raw");
+    let image = File::open(raw.0.join("demo.img")).unwrap();
+    let [mut block, mut expected] = [[0; 4096]; 2];
+    for offset in [MEBI - 4096, MEBI + 4096] {
+        image.read_exact_at(&mut block, offset).unwrap();
+        source.read(offset, &mut expected).unwrap();
+        assert!(block == expected);
+    }
+    assert!(image.read_exact_at(&mut block, MEBI).is_err());
+    drop(image);
+    assert_says(&unmount(far, &raw), "a read at byte 1048576 failed");
 }

@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::output;
 use isthmus_api::VolumeData;
 use isthmus_api::client::{ClientError, Route};
-use isthmus_attach::browse::image;
+use isthmus_attach::browse::image::{self, Source as _};
 use std::fs::{DirBuilder, File};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::DirBuilderExt;
@@ -19,7 +19,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -132,7 +132,9 @@ fn serve(client: &Client, source: &Source, session: Session) -> Result<(), Strin
         log,
         log_lines: AtomicUsize::new(0),
     };
-    reader.read_piece(0, VolumeData::BLOCK_BYTES)?;
+    if reader.try_read(0, VolumeData::BLOCK_BYTES).is_none() {
+        reader.read_piece(0, VolumeData::BLOCK_BYTES)?;
+    }
     // /tmp may be in memory.
     let scratch = std::env::var_os("TMPDIR").map_or_else(|| "/var/tmp".into(), PathBuf::from);
     let on_mounted = || {
@@ -171,45 +173,48 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// The inner result is none if the answer is malformed.
+    fn ask(&self, route: Route, offset: u64, length: u64) -> Result<Option<Vec<u8>>, ClientError> {
+        let answer = (self.cluster).call(route, &self.source.request(offset, length))?;
+        *self.failing_since() = None;
+        let data = serde_json::from_value::<VolumeData>(answer.json).ok();
+        Ok((data.and_then(|it| it.bytes())).filter(|it| it.len() as u64 == length))
+    }
+
     fn read_piece(&self, offset: u64, length: u64) -> Result<Vec<u8>, String> {
-        let request = self.source.request(offset, length);
-        let failing_since = || {
-            self.failing_since
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
-        // One node first: if several were asked, each would download the chunk.
-        let mut route = Route::LastOnly;
         loop {
-            let error = match self.cluster.call(route, &request) {
-                Ok(answer) => {
-                    *failing_since() = None;
-                    let data = serde_json::from_value::<VolumeData>(answer.json).ok();
-                    let data = data
-                        .and_then(|it| it.bytes())
-                        .filter(|it| it.len() as u64 == length);
-                    return data.ok_or_else(|| "a node's answer is malformed".to_owned());
-                }
+            let error = match self.ask(Route::InTurn, offset, length) {
+                Ok(data) => return data.ok_or_else(|| "a node's answer is malformed".to_owned()),
                 Err(error) => error,
             };
-            if route == Route::InTurn {
-                let is_final =
-                    matches!(&error, ClientError::Refused(it) if it.status.is_client_error());
-                if is_final
-                    || failing_since().get_or_insert_with(Instant::now).elapsed() >= PATIENCE
-                {
-                    return Err(client::failure(&error).into_words());
-                }
-                thread::sleep(RETRY_PAUSE);
+            let is_final =
+                matches!(&error, ClientError::Refused(it) if it.status.is_client_error());
+            if is_final
+                || self
+                    .failing_since()
+                    .get_or_insert_with(Instant::now)
+                    .elapsed()
+                    >= PATIENCE
+            {
+                return Err(client::failure(&error).into_words());
             }
-            route = Route::InTurn;
+            thread::sleep(RETRY_PAUSE);
         }
+    }
+
+    fn failing_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        (self.failing_since.lock()).unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl image::Source for Reader<'_> {
     fn bytes(&self) -> u64 {
         self.source.bytes
+    }
+
+    /// It asks one node: if several were asked, each would download the chunk.
+    fn try_read(&self, offset: u64, length: u64) -> Option<Vec<u8>> {
+        self.ask(Route::LastOnly, offset, length).ok()?
     }
 
     fn read(&self, offset: u64, length: u64) -> Option<Vec<u8>> {

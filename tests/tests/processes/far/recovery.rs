@@ -36,7 +36,7 @@ fn a_reinstalled_source_overwrites_nothing_and_gets_its_volumes_back() {
 }
 
 /// The receiver is suspended. Its first point has a bad block at 1 MiB, on all replicas. With `is_overwritten`, a second point has other data.
-fn with_bad_block(is_overwritten: bool) -> (Pair, Protection) {
+pub fn with_bad_block(is_overwritten: bool) -> (Pair, Protection) {
     const PATTERN: [u8; 4096] = [0x5a; _];
     let mut pair = Pair::start(&Options::with_volume(4 * MIB as u64));
     write(&pair.near, Node::A1, DEMO, (0, 4 * MIB), 1);
